@@ -77,9 +77,9 @@ func roleChoices() []roleChoice {
 }
 
 // newHolderRow formats h, which is a console user if person is true and a token otherwise.
-func newHolderRow(v *visit, h pgcluster.Holder, person bool) holderRow {
+func newHolderRow(v *Visit, h pgcluster.Holder, person bool) holderRow {
 	row := holderRow{
-		Holder: h, You: h.Name == v.name && person == (v.ssoUser != ""), Expired: !h.Expires.IsZero() && !v.c.Now().Before(h.Expires),
+		Holder: h, You: h.Name == v.Name && person == (v.SSOUser != ""), Expired: !h.Expires.IsZero() && !v.Server.Now().Before(h.Expires),
 		MayChange: !h.Revoked && (!person || !h.OnHost),
 	}
 	names := slices.Clone(h.Roles)
@@ -87,14 +87,14 @@ func newHolderRow(v *visit, h pgcluster.Holder, person bool) holderRow {
 		if owner := access.Role(name).Owner(); owner != "" {
 			names[i] = "owner: " + owner
 		}
-		row.MayChange = row.MayChange && access.MayGrant(v.roles, access.Role(name))
+		row.MayChange = row.MayChange && access.MayGrant(v.Roles, access.Role(name))
 	}
 	row.May = strings.Join(names, ", ")
 	return row
 }
 
 // newSignInRows formats the recent sign-ins of oidc, which may be nil.
-func newSignInRows(v *visit, oidc *pgcluster.OIDCAccess) []signInRow {
+func newSignInRows(v *Visit, oidc *pgcluster.OIDCAccess) []signInRow {
 	if oidc == nil {
 		return nil
 	}
@@ -130,12 +130,12 @@ func chosenRoles(r *http.Request) []string {
 
 // showAccess renders the page of tokens or users. The argument roles lists the roles that the form preselects. If the URL
 // names an existing user, the form shows that user's roles instead.
-func showAccess(v *visit, status int, page accessPage, roles []string) (err error) {
-	ctx, cancel := v.pageContext()
+func showAccess(v *Visit, status int, page accessPage, roles []string) (err error) {
+	ctx, cancel := v.PageContext()
 	defer cancel()
-	page.Holders, err = v.api.Access().Holders(ctx)
-	if p, ok := asProblem(err); ok && p.Status == http.StatusConflict {
-		page.Open = sentence(p.Detail)
+	page.Holders, err = v.API.Access().Holders(ctx)
+	if p, ok := AsProblem(err); ok && p.Status == http.StatusConflict {
+		page.Open = Sentence(p.Detail)
 	} else if err != nil {
 		return err
 	}
@@ -145,20 +145,20 @@ func showAccess(v *visit, status int, page accessPage, roles []string) (err erro
 	}
 	page.SignIns = newSignInRows(v, page.OIDC)
 	for _, row := range page.SignIns {
-		if v.r.Method == http.MethodGet && row.Name == page.Name {
+		if v.Request.Method == http.MethodGet && row.Name == page.Name {
 			roles = row.Roles
 		}
 	}
 	for _, h := range holders {
 		page.Rows = append(page.Rows, newHolderRow(v, h, page.OfPeople))
-		if v.r.Method == http.MethodGet && h.Name == page.Name {
+		if v.Request.Method == http.MethodGet && h.Name == page.Name {
 			roles = h.Roles
 		}
 	}
 	for _, c := range roleChoices() {
 		c.Chosen = slices.Contains(roles, string(c.Role))
 		relevant := c.People || c.Chosen || !page.OfPeople
-		if access.MayGrant(v.roles, c.Role) && relevant {
+		if access.MayGrant(v.Roles, c.Role) && relevant {
 			page.Choices = append(page.Choices, c)
 		}
 	}
@@ -167,46 +167,46 @@ func showAccess(v *visit, status int, page accessPage, roles []string) (err erro
 			page.Owners += owner + "\n"
 		}
 	}
-	page.MayGiveOwners = v.may(access.RoleExperimenter, access.RoleOwner)
-	page.Spans = tokenSpans(cmp.Or(v.r.PostFormValue("days"), "90"))
-	return v.show(status, name, title, page)
+	page.MayGiveOwners = v.May(access.RoleExperimenter, access.RoleOwner)
+	page.Spans = tokenSpans(cmp.Or(v.Request.PostFormValue("days"), "90"))
+	return v.Show(status, name, title, page)
 }
 
 // accessProblem returns the status and message for an error that the user can fix in the form. The message is empty for
 // other errors.
 func accessProblem(err error) (status int, message string) {
-	p, ok := asProblem(err)
+	p, ok := AsProblem(err)
 	if !ok || p.Status == http.StatusUnauthorized || p.Status >= http.StatusInternalServerError {
 		return 0, ""
 	}
 	if strings.HasPrefix(p.Detail, "must ") || strings.HasPrefix(p.Detail, "is ") {
-		return p.Status, sentence(p.Field + " " + p.Detail)
+		return p.Status, Sentence(p.Field + " " + p.Detail)
 	}
 	return p.Status, strings.TrimSuffix(p.Detail, ".") + "." // not capitalized, because it may start with a case-sensitive name
 }
 
-func tokensPage(v *visit) error {
+func tokensPage(v *Visit) error {
 	var page accessPage
-	if v.r.URL.Query().Has("revoked") {
+	if v.Request.URL.Query().Has("revoked") {
 		page.Did = "The token was revoked."
 	}
 	return showAccess(v, http.StatusOK, page, nil)
 }
 
-func createToken(v *visit) error {
-	ctx, cancel := v.pageContext()
+func createToken(v *Visit) error {
+	ctx, cancel := v.PageContext()
 	defer cancel()
-	want := pgcluster.Holder{Name: strings.TrimSpace(v.r.PostFormValue("name")), Person: v.r.PostFormValue("person"), Roles: chosenRoles(v.r)}
-	if span := v.r.PostFormValue("days"); span != "never" {
+	want := pgcluster.Holder{Name: strings.TrimSpace(v.Request.PostFormValue("name")), Person: v.Request.PostFormValue("person"), Roles: chosenRoles(v.Request)}
+	if span := v.Request.PostFormValue("days"); span != "never" {
 		days, _ := strconv.ParseInt(span, 10, 16) // the API rejects an expiry that is not in the future
-		want.Expires = v.c.Now().AddDate(0, 0, int(days)).Truncate(time.Second)
+		want.Expires = v.Server.Now().AddDate(0, 0, int(days)).Truncate(time.Second)
 	}
 	page := accessPage{Name: want.Name, Person: want.Person}
 	if len(want.Roles) == 0 {
 		page.Problem = "Select at least one role for the token."
 		return showAccess(v, http.StatusUnprocessableEntity, page, nil)
 	}
-	token, err := v.api.Access().AddToken(ctx, want)
+	token, err := v.API.Access().AddToken(ctx, want)
 	if status, text := accessProblem(err); text != "" {
 		page.Problem = text
 		return showAccess(v, status, page, want.Roles)
@@ -214,43 +214,43 @@ func createToken(v *visit) error {
 	if err != nil {
 		return err
 	}
-	return v.show(http.StatusOK, "tokens", "Token created", accessPage{Made: &token}) // no further request may fail before the token is shown
+	return v.Show(http.StatusOK, "tokens", "Token created", accessPage{Made: &token}) // no further request may fail before the token is shown
 }
 
-func revokeForm(v *visit) error { return showRevokeForm(v, http.StatusOK, "") }
+func revokeForm(v *Visit) error { return showRevokeForm(v, http.StatusOK, "") }
 
-func showRevokeForm(v *visit, status int, problem string) error {
-	ctx, cancel := v.pageContext()
+func showRevokeForm(v *Visit, status int, problem string) error {
+	ctx, cancel := v.PageContext()
 	defer cancel()
-	holders, err := v.api.Access().Holders(ctx)
+	holders, err := v.API.Access().Holders(ctx)
 	if err != nil {
 		return err
 	}
-	i := slices.IndexFunc(holders.Tokens, func(h pgcluster.Holder) bool { return h.Name == v.r.FormValue("name") && !h.Revoked })
+	i := slices.IndexFunc(holders.Tokens, func(h pgcluster.Holder) bool { return h.Name == v.Request.FormValue("name") && !h.Revoked })
 	if i < 0 {
 		return &client.Problem{Status: http.StatusNotFound, Detail: "the token was not found: another user may have revoked it already"}
 	}
 	row := newHolderRow(v, holders.Tokens[i], false)
 	row.Problem = problem
-	return v.show(status, "revoke", "Revoke "+row.Name, row)
+	return v.Show(status, "revoke", "Revoke "+row.Name, row)
 }
 
-func revokeToken(v *visit) error {
-	ctx, cancel := v.pageContext()
+func revokeToken(v *Visit) error {
+	ctx, cancel := v.PageContext()
 	defer cancel()
-	_, err := v.api.Access().RevokeToken(ctx, v.r.PostFormValue("name"))
+	_, err := v.API.Access().RevokeToken(ctx, v.Request.PostFormValue("name"))
 	if status, text := accessProblem(err); text != "" {
 		return showRevokeForm(v, status, text)
 	}
 	if err != nil {
 		return err
 	}
-	return v.redirect(Root + "access?revoked")
+	return v.Redirect(Root + "access?revoked")
 }
 
 // peoplePage shows the page of console users.
-func peoplePage(v *visit) error {
-	q := v.r.URL.Query()
+func peoplePage(v *Visit) error {
+	q := v.Request.URL.Query()
 	page := accessPage{OfPeople: true, Name: q.Get("name")}
 	if q.Has("saved") {
 		page.Did = "The change was saved and takes effect immediately."
@@ -259,17 +259,17 @@ func peoplePage(v *visit) error {
 }
 
 // changePerson sets the roles of the console user whom the form names, or removes that user.
-func changePerson(v *visit) (err error) {
-	ctx, cancel := v.pageContext()
+func changePerson(v *Visit) (err error) {
+	ctx, cancel := v.PageContext()
 	defer cancel()
-	page, roles := accessPage{OfPeople: true, Name: strings.TrimSpace(v.r.PostFormValue("name"))}, chosenRoles(v.r)
+	page, roles := accessPage{OfPeople: true, Name: strings.TrimSpace(v.Request.PostFormValue("name"))}, chosenRoles(v.Request)
 	switch {
 	case page.Name == "":
 		err = &client.Problem{Status: http.StatusUnprocessableEntity, Field: "name", Detail: "must not be empty"}
-	case v.r.PostFormValue("do") == "remove":
-		_, err = v.api.Access().RemovePerson(ctx, page.Name)
+	case v.Request.PostFormValue("do") == "remove":
+		_, err = v.API.Access().RemovePerson(ctx, page.Name)
 	default:
-		_, err = v.api.Access().SetPerson(ctx, page.Name, roles)
+		_, err = v.API.Access().SetPerson(ctx, page.Name, roles)
 	}
 	if status, text := accessProblem(err); text != "" {
 		page.Problem = text
@@ -278,5 +278,5 @@ func changePerson(v *visit) (err error) {
 	if err != nil {
 		return err
 	}
-	return v.redirect(Root + "access/people?saved")
+	return v.Redirect(Root + "access/people?saved")
 }

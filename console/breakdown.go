@@ -15,7 +15,7 @@ import (
 
 // breakdownPage shows one metric of a report, broken down by a property or by days since exposure.
 type breakdownPage struct {
-	pending // why the results are not shown yet
+	Pending // why the results are not shown yet
 
 	Experiment experimentPage // the title, the actions and the tabs
 	Asked      int            // the requested run, or 0 for the latest
@@ -25,8 +25,8 @@ type breakdownPage struct {
 	Properties []string       // the properties that the page suggests
 	Units      string         // the plural of the unit type
 	Metrics    []metricTab
-	Metric     metricView // has the rows of all groups
-	Findings   []label
+	Metric     MetricView // has the rows of all groups
+	Findings   []Label
 }
 
 // metricTab links to the same breakdown for another metric.
@@ -42,28 +42,28 @@ type breakdownPart struct {
 	metrics []content.Metric
 }
 
-func serveBreakdown(v *visit) error {
+func serveBreakdown(v *Visit) error {
 	e, unit, err := experimentWithUnit(v)
 	if err != nil {
 		return err
 	}
-	page := breakdownPage{Asked: v.requestedRun(), By: strings.TrimSpace(v.r.FormValue("by")), Units: words.Plural(unit)}
+	page := breakdownPage{Asked: v.RequestedRun(), By: strings.TrimSpace(v.Request.FormValue("by")), Units: words.Plural(unit)}
 	if page.Experiment, err = loadExperimentHead(v, e, breakdownTab); err != nil {
 		return err
 	}
-	if page.Absolute = v.wantsDifferences(); page.By == "" {
-		page.Days, _ = strconv.Atoi(v.r.FormValue("days")) // an invalid number means no breakdown by days
+	if page.Absolute = v.WantsDifferences(); page.By == "" {
+		page.Days, _ = strconv.Atoi(v.Request.FormValue("days")) // an invalid number means no breakdown by days
 	}
 	page.Experiment.DateRange = readDateRange(v)
 	s := content.Settings{Run: page.Asked, By: page.By, Days: page.Days, DateRange: page.Experiment.DateRange.Range}
 	var r *content.Report
 	if (s.By != "" || s.Days != 0) && page.Experiment.DateRange.isValid() { // otherwise the page shows only the forms
-		if r, page.pending, err = v.fetchReport(e.Key, s); err != nil {
+		if r, page.Pending, err = v.FetchReport(e.Key, s); err != nil {
 			return err
 		}
 	}
-	if !v.r.URL.Query().Has(partParam) {
-		preview, err := v.api.Reports().Preview(v.ctx, e.Key, content.Settings{Run: page.Asked})
+	if !v.Request.URL.Query().Has(PartParam) {
+		preview, err := v.API.Reports().Preview(v.Ctx, e.Key, content.Settings{Run: page.Asked})
 		if err != nil && page.Problem == "" {
 			return err
 		}
@@ -74,39 +74,39 @@ func serveBreakdown(v *visit) error {
 	}
 	if r != nil && len(r.Metrics) > 0 {
 		content.NamesOf(e.Definition).Put(r) // replace keys with display names
-		if file := v.r.FormValue(downloadParam); isResultFile(file) {
-			return v.sendSheet(file, page.cells(*r, unit))
+		if file := v.Request.FormValue(DownloadParam); IsResultFile(file) {
+			return v.SendSheet(file, page.cells(*r, unit))
 		}
-		page.fill(*r, unit, v.r.FormValue("metric"))
+		page.fill(*r, unit, v.Request.FormValue("metric"))
 	}
-	return v.showOrPart("breakdown", "Breakdown of "+e.Title(), page)
+	return v.ShowOrPart("breakdown", "Breakdown of "+e.Title(), page)
 }
 
 // experimentWithUnit returns the experiment that the URL names, and its unit type.
-func experimentWithUnit(v *visit) (client.Experiment, string, error) {
-	ctx, cancel := v.pageContext()
+func experimentWithUnit(v *Visit) (client.Experiment, string, error) {
+	ctx, cancel := v.PageContext()
 	defer cancel()
-	e, err := v.api.Experiment(ctx, v.r.PathValue("key"))
+	e, err := v.API.Experiment(ctx, v.Request.PathValue("key"))
 	if err != nil {
 		return e, "", err
 	}
-	layer, err := v.api.Layer(ctx, e.Layer)
+	layer, err := v.API.Layer(ctx, e.Layer)
 	return e, layer.UnitType, err
 }
 
 // fill sets the tabs, the table and the findings for the metric with the key metricKey. If r has no such metric, fill uses
 // the first goal. The argument unit is the unit type.
 func (p *breakdownPage) fill(r content.Report, unit, metricKey string) {
-	selected := slices.IndexFunc(r.Metrics, func(m content.Metric) bool { return keyOfMetric(m) == metricKey })
+	selected := slices.IndexFunc(r.Metrics, func(m content.Metric) bool { return KeyOfMetric(m) == metricKey })
 	if selected < 0 {
 		selected = max(0, slices.IndexFunc(r.Metrics, func(m content.Metric) bool { return m.DefinedAs == nil || m.DefinedAs.IsGoal() }))
 	}
 	for i, m := range r.Metrics {
-		p.Metrics = append(p.Metrics, metricTab{keyOfMetric(m), m.Metric, i == selected})
+		p.Metrics = append(p.Metrics, metricTab{KeyOfMetric(m), m.Metric, i == selected})
 	}
 	overall := r.Metrics[selected]
-	p.Metric = metricView{
-		Key: keyOfMetric(overall), Name: overall.Metric, What: overall.Caption(unit), Problem: sentence(overall.Problem),
+	p.Metric = MetricView{
+		Key: KeyOfMetric(overall), Name: overall.Metric, What: overall.Caption(unit), Problem: Sentence(overall.Problem),
 		Parts: cmp.Or(p.By, "Since the exposure"), // also a released header of downloads
 	}
 	var parts []breakdownPart
@@ -126,17 +126,17 @@ func (p *breakdownPage) fill(r content.Report, unit, metricKey string) {
 	scale.Relative, p.Metric.Absolute = scale.Relative && !p.Absolute, p.Absolute
 	var effects []figure.Effect
 	for _, part := range parts {
-		rows, partEffects := resultRows(r, part.metrics[0], scale, unit)
-		control := slices.IndexFunc(rows, func(r resultRow) bool { return r.Control })
+		rows, partEffects := Rows(r, part.metrics[0], scale, unit)
+		control := slices.IndexFunc(rows, func(r Row) bool { return r.Control })
 		for i := range rows {
 			rows[i].Part, rows[i].Order, rows[i].First = part.name, part.order, i == 0
-			if isOtherPeriod := rows[i].controlValue != "" && control >= 0 && rows[i].controlValue != rows[control].Value; isOtherPeriod {
-				rows[i].Of += "; control in the same periods: " + rows[i].controlValue
+			if isOtherPeriod := rows[i].ControlValue != "" && control >= 0 && rows[i].ControlValue != rows[control].Value; isOtherPeriod {
+				rows[i].Of += "; control in the same periods: " + rows[i].ControlValue
 			}
 		}
 		p.Metric.Rows, effects = append(p.Metric.Rows, rows...), append(effects, partEffects...)
 	}
-	p.Metric.plotEffects(effects, scale)
+	p.Metric.PlotEffects(effects, scale)
 	p.addFindings(r, overall)
 }
 
@@ -160,13 +160,13 @@ func inCurrency(m content.Metric, currency string) content.Metric {
 }
 
 // cells returns the breakdowns of all metrics as one table, for a download. The argument unit is the unit type.
-func (p *breakdownPage) cells(r content.Report, unit string) [][]sheetCell {
-	var combined result
+func (p *breakdownPage) cells(r content.Report, unit string) [][]Cell {
+	var combined Result
 	for _, m := range r.Metrics {
-		p.fill(r, unit, keyOfMetric(m))
+		p.fill(r, unit, KeyOfMetric(m))
 		combined.Metrics = append(combined.Metrics, p.Metric)
 	}
-	return combined.cells(p.Metric.Parts)
+	return combined.Cells(p.Metric.Parts)
 }
 
 // partsOf returns the groups of a report's breakdown.
@@ -202,26 +202,26 @@ func commonScale(r content.Report, overall content.Metric, parts []breakdownPart
 // addFindings adds the findings on whether the effect differs significantly between the groups.
 func (p *breakdownPage) addFindings(r content.Report, overall content.Metric) {
 	if r.Standing() == content.Invalid { // a sample ratio mismatch invalidates all results
-		p.Findings = []label{{Class: "bad", Sign: "⚠", Text: r.Answer}}
+		p.Findings = []Label{{Class: "bad", Sign: "⚠", Text: r.Answer}}
 		return
 	}
-	for _, warning := range findMissingInReport(r) {
-		p.Findings = append(p.Findings, label{Class: "warn", Sign: "⚠", Text: withNoBreakSpaces(warning)})
+	for _, warning := range FindMissingInReport(r) {
+		p.Findings = append(p.Findings, Label{Class: "warn", Sign: "⚠", Text: WithNoBreakSpaces(warning)})
 	}
 	if len(r.Days) > 0 {
 		for _, note := range overall.DayNotes() {
-			p.Findings = append(p.Findings, label{Class: "warn", Sign: "⚠", Text: sentence(note)})
+			p.Findings = append(p.Findings, Label{Class: "warn", Sign: "⚠", Text: Sentence(note)})
 		}
 	}
 	for _, d := range r.Differing {
 		switch subject := fmt.Sprintf("effect of “%s” on %s", d.Treatment, d.Metric); {
 		case d.Metric != overall.Metric:
 		case !d.P.Defined:
-			p.Findings = append(p.Findings, label{Class: "", Sign: "…", Text: fmt.Sprintf("There is not enough data yet to test whether the %s depends on %s.", subject, p.By)})
+			p.Findings = append(p.Findings, Label{Class: "", Sign: "…", Text: fmt.Sprintf("There is not enough data yet to test whether the %s depends on %s.", subject, p.By)})
 		case d.P.Value < r.Alpha:
-			p.Findings = append(p.Findings, label{Class: "warn", Sign: "≠", Text: fmt.Sprintf("The %s depends on %s (p %s).", subject, p.By, pValue(d.P))})
+			p.Findings = append(p.Findings, Label{Class: "warn", Sign: "≠", Text: fmt.Sprintf("The %s depends on %s (p %s).", subject, p.By, PValue(d.P))})
 		default:
-			p.Findings = append(p.Findings, label{Class: "", Sign: "=", Text: fmt.Sprintf("There is no evidence that the %s depends on %s (p %s).", subject, p.By, pValue(d.P))})
+			p.Findings = append(p.Findings, Label{Class: "", Sign: "=", Text: fmt.Sprintf("There is no evidence that the %s depends on %s (p %s).", subject, p.By, PValue(d.P))})
 		}
 	}
 }

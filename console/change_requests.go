@@ -11,7 +11,7 @@ const maxClosedRequests = 20
 
 // changeRequestsPage lists the changes of experiments, segments and domains that affect a guarded flag.
 type changeRequestsPage struct {
-	formErrors
+	Errors
 
 	Pending, Closed []changeRequest
 }
@@ -19,38 +19,38 @@ type changeRequestsPage struct {
 type changeRequest struct {
 	experiment.ChangeRequest
 
-	Edits  []change
-	Effect *impactView
+	Edits  []Change
+	Effect *ImpactView
 }
 
-func reviewChangeRequests(v *visit) error {
-	p := &changeRequestsPage{formErrors: newFormErrors()}
-	ctx, cancel := v.pageContext()
+func reviewChangeRequests(v *Visit) error {
+	p := &changeRequestsPage{Errors: NewErrors()}
+	ctx, cancel := v.PageContext()
 	defer cancel()
-	if v.isPost() {
-		id, _ := strconv.ParseInt(v.posted("id"), 10, 64) // The API rejects an invalid ID.
-		decide, done := v.api.ChangeRequests().Reject, "proposal-rejected"
-		if v.posted("do") == "approve" {
-			decide, done = v.api.ChangeRequests().Approve, "proposal-approved"
+	if v.IsPost() {
+		id, _ := strconv.ParseInt(v.Posted("id"), 10, 64) // The API rejects an invalid ID.
+		decide, done := v.API.ChangeRequests().Reject, "proposal-rejected"
+		if v.Posted("do") == "approve" {
+			decide, done = v.API.ChangeRequests().Approve, "proposal-approved"
 		}
-		if err := p.addAPIError(decide(experiment.WithNote(v.ctx, experiment.Note{Reason: v.posted("reason")}), id)); err != nil {
+		if err := p.AddAPIError(decide(experiment.WithNote(v.Ctx, experiment.Note{Reason: v.Posted("reason")}), id)); err != nil {
 			return err
 		}
-		if !p.hasErrors() {
-			return v.redirect(Root + "change-requests?done=" + done)
+		if !p.HasErrors() {
+			return v.Redirect(Root + "change-requests?done=" + done)
 		}
 	}
-	requests, err := v.api.ChangeRequests().List(ctx)
+	requests, err := v.API.ChangeRequests().List(ctx)
 	if err != nil {
 		return err
 	}
 	for _, r := range requests {
 		r.Impact.ApprovalDomain = "" // The page says so already.
-		if shown := (changeRequest{r, withoutEffects(newChanges(r.Changes)), describeImpact(v, r.Impact)}); r.IsPending() {
+		if shown := (changeRequest{r, WithoutEffects(NewChanges(r.Changes)), DescribeImpact(v, r.Impact)}); r.IsPending() {
 			p.Pending = append(p.Pending, shown)
 		} else if len(p.Closed) < maxClosedRequests {
 			p.Closed = append(p.Closed, shown)
 		}
 	}
-	return v.show(p.status(), "change-requests", "Change requests", p)
+	return v.Show(p.Status(), "change-requests", "Change requests", p)
 }

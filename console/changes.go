@@ -17,7 +17,7 @@ import (
 func formatChange(c experiment.Change) (from, to string) {
 	before, after := c.From, c.To
 	if c.Field == "values" || strings.HasSuffix(c.Field, ".values") {
-		return formatJSONValue(encodeJSONValues(before)), formatJSONValue(encodeJSONValues(after))
+		return FormatJSONValue(EncodeJSONValues(before)), FormatJSONValue(EncodeJSONValues(after))
 	}
 	if c.Field == "slots" {
 		return slotsText(before), slotsText(after)
@@ -32,7 +32,7 @@ func formatChange(c experiment.Change) (from, to string) {
 		return formatChangedTime(before), formatChangedTime(after)
 	}
 	if c.Field == "default" && c.Effect == experiment.EffectUnits { // a flag's default value
-		return formatJSONValue(encodeBoolean(before)), formatJSONValue(encodeBoolean(after))
+		return FormatJSONValue(EncodeBoolean(before)), FormatJSONValue(EncodeBoolean(after))
 	}
 	if before == true && after == nil || before == nil && after == true { // The API omits a setting that is false.
 		before, after = before == true, after == true
@@ -42,7 +42,7 @@ func formatChange(c experiment.Change) (from, to string) {
 	if isList && alsoList && c.Field != "treatments" && c.Field != "tags" { // treatments can change their order, and tags are short
 		before, after = subtractList(a, b), subtractList(b, a)
 	}
-	return formatJSONValue(before), formatJSONValue(after)
+	return FormatJSONValue(before), FormatJSONValue(after)
 }
 
 // subtractList returns the elements of a that are not in b.
@@ -54,7 +54,7 @@ func subtractList(a, b []any) []any {
 
 // formatChangedTime formats an optional time in UTC, which the page converts to the viewer's time zone.
 func formatChangedTime(v any) string {
-	text := formatJSONValue(v)
+	text := FormatJSONValue(v)
 	if at, err := time.Parse(time.RFC3339, text); err == nil {
 		return at.UTC().Format(time.RFC3339)
 	}
@@ -67,27 +67,27 @@ func formatRamp(v any) string {
 	for i, item := range ramp {
 		step, _ := item.(map[string]any)
 		slots, _ := step["slots"].(float64)
-		steps[i] = percent(slots/experiment.SlotCount) + " from " + formatChangedTime(step["at"])
+		steps[i] = Percent(slots/experiment.SlotCount) + " from " + formatChangedTime(step["at"])
 	}
-	return formatJSONValue(steps)
+	return FormatJSONValue(steps)
 }
 
 func holdoutText(v any) string {
 	slots, _ := v.(float64) // a missing holdout is 0
-	return percent(slots / experiment.SlotCount)
+	return Percent(slots / experiment.SlotCount)
 }
 
 func slotsText(v any) string {
 	text, err := json.Marshal(v)
 	var slots []experiment.SlotRange
 	if err != nil || json.Unmarshal(text, &slots) != nil {
-		return formatJSONValue(v)
+		return FormatJSONValue(v)
 	}
-	return percent(shareOf(slots)) + " of the units"
+	return Percent(ShareOf(slots)) + " of the units"
 }
 
-// formatJSONValue formats a decoded JSON value for display, without quotes and brackets.
-func formatJSONValue(v any) string {
+// FormatJSONValue formats a decoded JSON value for display, without quotes and brackets.
+func FormatJSONValue(v any) string {
 	switch x := v.(type) {
 	case nil:
 		return "none"
@@ -100,7 +100,7 @@ func formatJSONValue(v any) string {
 	case []any:
 		parts := make([]string, len(x))
 		for i, item := range x {
-			parts[i] = formatJSONValue(item)
+			parts[i] = FormatJSONValue(item)
 		}
 		if len(parts) == 0 {
 			return "none"
@@ -117,7 +117,7 @@ func formatJSONObject(x map[string]any) string {
 	var parts []string
 	for _, name := range slices.Sorted(maps.Keys(x)) {
 		if name != "key" {
-			parts = append(parts, strings.ReplaceAll(name, "_", " ")+": "+formatJSONValue(x[name]))
+			parts = append(parts, strings.ReplaceAll(name, "_", " ")+": "+FormatJSONValue(x[name]))
 		}
 	}
 	text := strings.Join(parts, ", ")
@@ -127,41 +127,42 @@ func formatJSONObject(x map[string]any) string {
 	return text
 }
 
-// change is a difference between two versions.
-type change struct {
+// Change is a difference between two versions.
+type Change struct {
 	Field, From, To string
-	Effect          label  // which units the change affects
+	Effect          Label  // which units the change affects
 	Why             string // the explanation of Effect
 }
 
-func newChanges(changes []experiment.Change) []change {
-	out := make([]change, 0, len(changes))
+// NewChanges formats changes for display. Their values must be as decoded from JSON.
+func NewChanges(changes []experiment.Change) []Change {
+	out := make([]Change, 0, len(changes))
 	for _, c := range changes {
 		from, to := formatChange(c)
-		out = append(out, change{Field: fieldName(c.Field), From: from, To: to, Effect: effectOf(c.Effect), Why: sentence(c.Why)})
+		out = append(out, Change{Field: FieldName(c.Field), From: from, To: to, Effect: effectOf(c.Effect), Why: Sentence(c.Why)})
 	}
 	return out
 }
 
 // effectOf returns the label that says which units a change affects.
-func effectOf(e experiment.Effect) label {
+func effectOf(e experiment.Effect) Label {
 	switch e {
 	case experiment.EffectNothing:
-		return label{Class: "nothing", Sign: "", Text: "affects no units"}
+		return Label{Class: "nothing", Sign: "", Text: "affects no units"}
 	case experiment.EffectNewUnits:
-		return label{Class: "new", Sign: "", Text: "affects only new units"}
+		return Label{Class: "new", Sign: "", Text: "affects only new units"}
 	case experiment.EffectBias:
-		return label{Class: "bias", Sign: "⚠", Text: "biases the results"}
+		return Label{Class: "bias", Sign: "⚠", Text: "biases the results"}
 	case experiment.EffectUnits:
-		return label{Class: "units", Sign: "!", Text: "affects enrolled units"}
+		return Label{Class: "units", Sign: "!", Text: "affects enrolled units"}
 	}
-	return label{Class: "", Sign: "", Text: string(e)}
+	return Label{Class: "", Sign: "", Text: string(e)}
 }
 
-// withoutEffects removes the labels about enrolled units, with their explanations.
-func withoutEffects(changes []change) []change {
+// WithoutEffects removes the labels about enrolled units, with their explanations.
+func WithoutEffects(changes []Change) []Change {
 	for i := range changes {
-		changes[i].Effect, changes[i].Why = label{}, ""
+		changes[i].Effect, changes[i].Why = Label{}, ""
 	}
 	return changes
 }

@@ -23,7 +23,7 @@ func TestFormatChange(t *testing.T) {
 			t.Fatal(err)
 		}
 		from, to := formatChange(c)
-		if got := [2]string{strings.ReplaceAll(from, nbsp, " "), strings.ReplaceAll(to, nbsp, " ")}; got != want {
+		if got := [2]string{strings.ReplaceAll(from, NBSP, " "), strings.ReplaceAll(to, NBSP, " ")}; got != want {
 			t.Errorf("%s: %q, want %q", text, got, want)
 		}
 	}

@@ -14,12 +14,12 @@ import (
 // The size of a chart's SVG coordinate system. A chart is stretched to the available width, so its labels are outside
 // the SVG.
 const (
-	chartWidth  = 1000.0
+	Width       = 1000.0
 	chartHeight = 180.0
 )
 
-// chart is a line chart of a time series, with one line per treatment.
-type chart struct { //nolint:recvcheck // templates receive it by value
+// Chart is a line chart of a time series, with one line per treatment.
+type Chart struct { //nolint:recvcheck // templates receive it by value
 	Name   string
 	Scale  []string // y-axis labels, from top to bottom
 	Grid   string   // SVG path of the grid lines
@@ -49,10 +49,10 @@ type chartPoint struct {
 	Text     string
 }
 
-// newChart draws one quantity of s. The function valueOf reads the quantity from a point, and format formats it. The
+// NewChart draws one quantity of s. The function valueOf reads the quantity from a point, and format formats it. The
 // chart has no lines if the quantity is always 0.
-func newChart(name string, format func(float64) string, s content.Series, valueOf func(content.SeriesPoint) float64) chart {
-	c := chart{Name: name}
+func NewChart(name string, format func(float64) string, s content.Series, valueOf func(content.SeriesPoint) float64) Chart {
+	c := Chart{Name: name}
 	names := treatmentsOf(s)
 	if len(names) == 0 {
 		return c
@@ -67,16 +67,16 @@ func newChart(name string, format func(float64) string, s content.Series, valueO
 	}
 	step := niceStep((max(highest, 0) - min(lowest, 0)) / 2)
 	low, high := step*math.Floor(min(lowest, 0)/step), step*math.Ceil(max(highest, 0)/step)
-	y := func(v float64) float64 { return roundPixel(chartHeight * (high - v) / (high - low)) }
+	y := func(v float64) float64 { return RoundPixel(chartHeight * (high - v) / (high - low)) }
 	for n := math.Round(high / step); n*step > low-step/2; n-- {
 		c.Scale = append(c.Scale, format(n*step))
-		c.Grid += fmt.Sprintf("M0 %vH%v", y(n*step), chartWidth)
+		c.Grid += fmt.Sprintf("M0 %vH%v", y(n*step), Width)
 	}
 	if low < 0 {
-		c.Zero = fmt.Sprintf("M0 %vH%v", y(0), chartWidth)
+		c.Zero = fmt.Sprintf("M0 %vH%v", y(0), Width)
 	}
-	width := chartWidth / float64(periods)
-	position := func(i int, v float64) string { return fmt.Sprintf("%v %v", roundPixel((float64(i)+.5)*width), y(v)) }
+	width := Width / float64(periods)
+	position := func(i int, v float64) string { return fmt.Sprintf("%v %v", RoundPixel((float64(i)+.5)*width), y(v)) }
 	complete := periods
 	if c.lastDay = lastDayOf(s); periods > 1 && !isOver(c.lastDay, s) {
 		period := map[content.Period]string{content.ByDay: "today", content.ByWeek: "this week", content.ByMonth: "this month"}[s.By]
@@ -102,14 +102,14 @@ func newChart(name string, format func(float64) string, s content.Series, valueO
 		for j, treatment := range names {
 			texts = append(texts, strings.TrimSpace(treatment+" "+format(valueOf(s.Points[i*len(names)+j]))))
 		}
-		c.Points = append(c.Points, chartPoint{roundPixel(float64(i) * width), roundPixel(width), dateText(s.Points[i*len(names)].Date) + ": " + strings.Join(texts, ", ")})
+		c.Points = append(c.Points, chartPoint{RoundPixel(float64(i) * width), RoundPixel(width), DateText(s.Points[i*len(names)].Date) + ": " + strings.Join(texts, ", ")})
 	}
-	c.Dates = []string{dateText(s.Points[0].Date)}
+	c.Dates = []string{DateText(s.Points[0].Date)}
 	if periods > 2 {
-		c.Dates = append(c.Dates, dateText(s.Points[periods/2*len(names)].Date))
+		c.Dates = append(c.Dates, DateText(s.Points[periods/2*len(names)].Date))
 	}
 	if periods > 1 {
-		c.Dates = append(c.Dates, dateText(s.Points[len(s.Points)-1].Date))
+		c.Dates = append(c.Dates, DateText(s.Points[len(s.Points)-1].Date))
 	}
 	c.Sum = fmt.Sprintf("%s from %s to %s: %s in total, with a maximum of %s. The table below lists every value.",
 		name, c.Dates[0], c.Dates[len(c.Dates)-1], format(sum), format(highest))
@@ -136,7 +136,7 @@ func isOver(day string, s content.Series) bool {
 }
 
 // Many reports whether the chart has named lines and needs a legend.
-func (c chart) Many() bool {
+func (c Chart) Many() bool {
 	return slices.ContainsFunc(c.Lines, func(l chartLine) bool { return l.Name != "" })
 }
 

@@ -13,44 +13,44 @@ import (
 // choicesTimeout limits the wait for a form's suggestions.
 const choicesTimeout = 2 * time.Second
 
-// formChoices holds the received names and the segments that a form suggests.
-type formChoices struct {
+// Choices holds the received names and the segments that a form suggests.
+type Choices struct {
 	received experiment.ReceivedNames
 	segments []experiment.Segment
 	rejected map[string]builderForm // the invalid input of each rule builder, by the name of its rule's input
 }
 
-// loadChoices returns the suggestions for a form. A form works without suggestions, so a failure is only logged.
-func loadChoices(ctx context.Context, v *visit) formChoices {
+// LoadChoices returns the suggestions for a form. A form works without suggestions, so a failure is only logged.
+func LoadChoices(ctx context.Context, v *Visit) Choices {
 	ctx, cancel := context.WithTimeout(ctx, choicesTimeout)
 	defer cancel()
-	received, namesErr := v.api.ReceivedNames(ctx)
-	segments, segmentsErr := v.api.Targets().Segments(ctx)
+	received, namesErr := v.API.ReceivedNames(ctx)
+	segments, segmentsErr := v.API.Targets().Segments(ctx)
 	if err := errors.Join(namesErr, segmentsErr); err != nil {
-		v.c.Logger.DebugContext(ctx, "showing a form without suggestions", "error", err)
+		v.Server.Logger.DebugContext(ctx, "showing a form without suggestions", "error", err)
 	}
-	return formChoices{received: received, segments: segments, rejected: map[string]builderForm{}}
+	return Choices{received: received, segments: segments, rejected: map[string]builderForm{}}
 }
 
 // Events returns the event types to suggest.
-func (c formChoices) Events() []experiment.ReceivedName { return mostRecentNames(c.received.Events) }
+func (c Choices) Events() []experiment.ReceivedName { return mostRecentNames(c.received.Events) }
 
 // Attributes returns the attributes to suggest.
-func (c formChoices) Attributes() []experiment.ReceivedName {
+func (c Choices) Attributes() []experiment.ReceivedName {
 	return mostRecentNames(c.received.Attributes)
 }
 
-// mostRecentNames returns up to maxOptions of the most recently seen names, in alphabetical order.
+// mostRecentNames returns up to MaxOptions of the most recently seen names, in alphabetical order.
 func mostRecentNames(names []experiment.ReceivedName) []experiment.ReceivedName {
 	names = slices.Clone(names)
 	slices.SortStableFunc(names, func(a, b experiment.ReceivedName) int { return b.LastSeenAt.Compare(a.LastSeenAt) })
-	names = names[:min(len(names), maxOptions)]
+	names = names[:min(len(names), MaxOptions)]
 	slices.SortFunc(names, func(a, b experiment.ReceivedName) int { return strings.Compare(a.Name, b.Name) })
 	return names
 }
 
-// attributeType returns the type of a received attribute, or "" if the type is unknown.
-func attributeType(received experiment.ReceivedNames, name string) experiment.AttributeType {
+// AttributeType returns the type of a received attribute, or "" if the type is unknown.
+func AttributeType(received experiment.ReceivedNames, name string) experiment.AttributeType {
 	for _, a := range received.Attributes {
 		if a.Name == name {
 			return a.Type

@@ -24,7 +24,7 @@ const maxEvents = 20
 type clusterPage struct {
 	client.Cluster
 
-	Verdict label // the cluster's overall health
+	Verdict Label // the cluster's overall health
 	Summary string
 	Sites   *siteRow
 	Rows    []nodeRow
@@ -38,7 +38,7 @@ type nodeRow struct {
 	failover.NodeStatus
 
 	Role, Zone string
-	Health     label
+	Health     Label
 	Seen       string         // the time since the last contact with the node
 	Behind     string         // the replication lag
 	Waits      string         // whether the node is in the sync set, so that commits wait for it
@@ -54,31 +54,31 @@ type eventRow struct {
 	Phases string
 }
 
-func serveCluster(v *visit) error {
+func serveCluster(v *Visit) error {
 	page, err := loadClusterPage(v)
 	if err != nil {
 		return err
 	}
-	return v.show(http.StatusOK, "cluster", "Cluster", page)
+	return v.Show(http.StatusOK, "cluster", "Cluster", page)
 }
 
 // serveClusterNow renders the part of the cluster page that is refreshed periodically.
-func serveClusterNow(v *visit) error {
+func serveClusterNow(v *Visit) error {
 	page, err := loadClusterPage(v)
 	if err != nil {
 		return err
 	}
-	return v.render(http.StatusOK, "cluster", "now", "", page)
+	return v.Render(http.StatusOK, "cluster", "now", "", page)
 }
 
-func loadClusterPage(v *visit) (clusterPage, error) {
-	ctx, cancel := v.pageContext()
+func loadClusterPage(v *Visit) (clusterPage, error) {
+	ctx, cancel := v.PageContext()
 	defer cancel()
-	cluster, err := v.api.Cluster(ctx)
+	cluster, err := v.API.Cluster(ctx)
 	if err != nil {
 		return clusterPage{}, err
 	}
-	events, err := v.api.ClusterHistory(ctx, maxEvents)
+	events, err := v.API.ClusterHistory(ctx, maxEvents)
 	if err != nil {
 		return clusterPage{}, err
 	}
@@ -119,21 +119,21 @@ func groupFindings(findings []failover.Finding) []failover.Finding {
 }
 
 // clusterHealth returns the label for the cluster's overall health.
-func clusterHealth(c client.Cluster) label {
+func clusterHealth(c client.Cluster) Label {
 	_, planned := explain.FindPlannedPause(c.Findings)
 	switch {
 	case !c.Confirmed:
-		return label{Class: "warning", Sign: "?", Text: "status unconfirmed"}
+		return Label{Class: "warning", Sign: "?", Text: "status unconfirmed"}
 	case planned:
-		return label{Class: "degraded", Sign: "!", Text: "planned pause"}
+		return Label{Class: "degraded", Sign: "!", Text: "planned pause"}
 	case c.Level == failover.LevelOK && finding.Verdict(c.Findings) == "ok":
-		return label{Class: "ok", Sign: "✓", Text: "healthy"}
+		return Label{Class: "ok", Sign: "✓", Text: "healthy"}
 	case c.Level == failover.LevelOK, c.Level == failover.LevelDegraded:
-		return label{Class: "degraded", Sign: "!", Text: "working, but needs attention"}
+		return Label{Class: "degraded", Sign: "!", Text: "working, but needs attention"}
 	case c.Level == failover.LevelNoWrites:
-		return label{Class: "no_writes", Sign: "⚠", Text: "writes unavailable"}
+		return Label{Class: "no_writes", Sign: "⚠", Text: "writes unavailable"}
 	}
-	return label{Class: "", Sign: "?", Text: string(c.Level)}
+	return Label{Class: "", Sign: "?", Text: string(c.Level)}
 }
 
 func clusterSummary(c client.Cluster) string {
@@ -157,7 +157,7 @@ func clusterSummary(c client.Cluster) string {
 }
 
 func newNodeRow(c client.Cluster, n failover.NodeStatus) nodeRow {
-	row := nodeRow{NodeStatus: n, Role: string(n.Role), Health: label{Class: "ok", Sign: "✓", Text: n.State}, Seen: "never", Behind: undefined, Waits: undefined}
+	row := nodeRow{NodeStatus: n, Role: string(n.Role), Health: Label{Class: "ok", Sign: "✓", Text: n.State}, Seen: "never", Behind: Undefined, Waits: Undefined}
 	switch {
 	case n.State == failover.StateWitness:
 		row.Role = "witness"
@@ -167,7 +167,7 @@ func newNodeRow(c client.Cluster, n failover.NodeStatus) nodeRow {
 		row.Role = "relay"
 	}
 	if !n.Well() {
-		row.Health = label{Class: "critical", Sign: "⚠", Text: n.State}
+		row.Health = Label{Class: "critical", Sign: "⚠", Text: n.State}
 	}
 	if n.Age >= 0 {
 		row.Seen = words.Elapsed(n.Age) + " ago"
@@ -195,9 +195,9 @@ func newNodeRow(c client.Cluster, n failover.NodeStatus) nodeRow {
 
 func eventName(e failover.Event) string {
 	if e.From != "" && e.Node != "" && e.From != e.Node {
-		return fmt.Sprintf("%s: %s → %s", sentenceCase(e.Kind), e.From, e.Node)
+		return fmt.Sprintf("%s: %s → %s", SentenceCase(e.Kind), e.From, e.Node)
 	}
-	return strings.TrimSuffix(fmt.Sprintf("%s: %s", sentenceCase(e.Kind), e.Node), ": ")
+	return strings.TrimSuffix(fmt.Sprintf("%s: %s", SentenceCase(e.Kind), e.Node), ": ")
 }
 
 // formatPhases lists an operation's phases with their durations. The last phase lasts until end.
@@ -233,21 +233,21 @@ type switchoverCandidate struct {
 	Text string // the node's state and replication lag, and the plan's remark about the node
 }
 
-func serveSwitchoverForm(v *visit) error {
-	return showSwitchoverForm(v, http.StatusOK, pgcluster.NodeID(v.r.FormValue("to")), "")
+func serveSwitchoverForm(v *Visit) error {
+	return showSwitchoverForm(v, http.StatusOK, pgcluster.NodeID(v.Request.FormValue("to")), "")
 }
 
 // showSwitchoverForm renders the switchover form with the result of a dry run.
-func showSwitchoverForm(v *visit, status int, to pgcluster.NodeID, problem string) error {
-	ctx, cancel := v.pageContext()
+func showSwitchoverForm(v *Visit, status int, to pgcluster.NodeID, problem string) error {
+	ctx, cancel := v.PageContext()
 	defer cancel()
-	plan, err := v.api.ClusterPlan(ctx, failover.KindSwitchover, to)
+	plan, err := v.API.ClusterPlan(ctx, failover.KindSwitchover, to)
 	if err != nil {
 		return err
 	}
-	page := switchoverPage{Plan: plan, To: to, Problem: problem, Reason: v.r.PostFormValue("reason")}
+	page := switchoverPage{Plan: plan, To: to, Problem: problem, Reason: v.Request.PostFormValue("reason")}
 	if plan.Refused != "" && problem == "" {
-		page.Problem = "A switchover is not possible now: " + sentence(plan.Refused)
+		page.Problem = "A switchover is not possible now: " + Sentence(plan.Refused)
 	}
 	for _, n := range plan.Nodes {
 		if n.Choice == failover.ChoicePrimary {
@@ -262,24 +262,24 @@ func showSwitchoverForm(v *visit, status int, to pgcluster.NodeID, problem strin
 		}
 		page.Nodes = append(page.Nodes, switchoverCandidate{n, text})
 	}
-	return v.show(status, "switchover", "Switchover", page)
+	return v.Show(status, "switchover", "Switchover", page)
 }
 
-func startSwitchover(v *visit) error {
-	ctx, cancel := context.WithTimeout(v.ctx, pageTimeout)
+func startSwitchover(v *Visit) error {
+	ctx, cancel := context.WithTimeout(v.Ctx, PageTimeout)
 	defer cancel()
-	to := pgcluster.NodeID(v.r.PostFormValue("to"))
-	if v.r.PostFormValue("do") == "preview" {
+	to := pgcluster.NodeID(v.Request.PostFormValue("to"))
+	if v.Request.PostFormValue("do") == "preview" {
 		return showSwitchoverForm(v, http.StatusOK, to, "")
 	}
-	_, err := v.api.Switchover(ctx, to, v.r.PostFormValue("reason"))
-	p, isProblem := asProblem(err)
+	_, err := v.API.Switchover(ctx, to, v.Request.PostFormValue("reason"))
+	p, isProblem := AsProblem(err)
 	rejected := isProblem && p.Status/100 == 4 && p.Status != http.StatusForbidden && p.Status != http.StatusUnauthorized
 	switch {
 	case err == nil:
-		return v.redirect(Root + "cluster?done=switchover")
+		return v.Redirect(Root + "cluster?done=switchover")
 	case rejected:
-		return showSwitchoverForm(v, http.StatusConflict, to, "The switchover was refused, and nothing was changed: "+sentence(p.Detail))
+		return showSwitchoverForm(v, http.StatusConflict, to, "The switchover was refused, and nothing was changed: "+Sentence(p.Detail))
 	case errors.Is(err, failover.ErrUncertain):
 		return showSwitchoverForm(v, http.StatusBadGateway, to, "The switchover may or may not have started. Check the Cluster page before you try again.")
 	case errors.Is(err, context.DeadlineExceeded):

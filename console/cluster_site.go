@@ -11,7 +11,7 @@ import (
 type siteRow struct {
 	Active, Standby string // the names of the sites
 	Relay           string
-	Health          label
+	Health          Label
 	Lag             string
 }
 
@@ -21,23 +21,23 @@ func newSiteRow(s *failover.SiteStatus) *siteRow {
 		return nil
 	}
 	row := &siteRow{
-		Active: s.Name + " (this site)", Standby: cmp.Or(s.Peer, undefined), Relay: cmp.Or(string(s.Relay), undefined),
-		Health: label{Class: "ok", Sign: "✓", Text: "streaming"}, Lag: "unknown",
+		Active: s.Name + " (this site)", Standby: cmp.Or(s.Peer, Undefined), Relay: cmp.Or(string(s.Relay), Undefined),
+		Health: Label{Class: "ok", Sign: "✓", Text: "streaming"}, Lag: "unknown",
 	}
 	if s.IsStandby() {
 		row.Active, row.Standby = row.Standby, row.Active
 	}
 	switch {
 	case s.Term == 0:
-		row.Health = label{Class: "warning", Sign: "!", Text: "not added yet"}
+		row.Health = Label{Class: "warning", Sign: "!", Text: "not added yet"}
 	case s.Removed:
-		row.Health = label{Class: "warning", Sign: "!", Text: "removed"}
+		row.Health = Label{Class: "warning", Sign: "!", Text: "removed"}
 	case s.Unfenced:
-		row.Health = label{Class: "critical", Sign: "⚠", Text: s.Peer + " is not fenced"}
+		row.Health = Label{Class: "critical", Sign: "⚠", Text: s.Peer + " is not fenced"}
 	case !s.Reachable:
-		row.Health = label{Class: "critical", Sign: "⚠", Text: s.Peer + " is unreachable"}
+		row.Health = Label{Class: "critical", Sign: "⚠", Text: s.Peer + " is unreachable"}
 	case !s.Streaming:
-		row.Health = label{Class: "warning", Sign: "!", Text: "not streaming"}
+		row.Health = Label{Class: "warning", Sign: "!", Text: "not streaming"}
 	}
 	switch {
 	case s.LagBytes >= 0 && s.Lag >= 0:

@@ -13,8 +13,8 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 )
 
-// conclusionPart is the written conclusion of the run that a page shows, and the form to write it.
-type conclusionPart struct {
+// ConclusionPart is the written conclusion of the run that a page shows, and the form to write it.
+type ConclusionPart struct {
 	Run      int
 	Saved    *experiment.Conclusion // nil if the run has no conclusion
 	MayWrite bool                   // the run has ended, and the viewer may change the experiment
@@ -23,12 +23,12 @@ type conclusionPart struct {
 	Revision string                 // identifies the conclusion that the form replaces; if empty, the form replaces any conclusion
 }
 
-// loadConclusion loads the conclusion of a run, or of the latest run if run is 0.
-func loadConclusion(ctx context.Context, api *client.Client, e client.Experiment, run int, mayChange bool) (conclusionPart, error) {
+// LoadConclusion loads the conclusion of a run, or of the latest run if run is 0.
+func LoadConclusion(ctx context.Context, api *client.Client, e client.Experiment, run int, mayChange bool) (ConclusionPart, error) {
 	if e.Run == nil {
-		return conclusionPart{}, nil
+		return ConclusionPart{}, nil
 	}
-	p := conclusionPart{Run: cmp.Or(run, e.Run.No)}
+	p := ConclusionPart{Run: cmp.Or(run, e.Run.No)}
 	if ended := p.Run < e.Run.No || p.Run == e.Run.No && e.Run.StoppedAt != nil; !ended {
 		return p, nil
 	}
@@ -45,38 +45,38 @@ func loadConclusion(ctx context.Context, api *client.Client, e client.Experiment
 }
 
 // changeConclusion saves or deletes the conclusion of the run in the form.
-func changeConclusion(v *visit) error {
-	ctx, cancel := v.pageContext()
+func changeConclusion(v *Visit) error {
+	ctx, cancel := v.PageContext()
 	defer cancel()
-	key, text := v.r.PathValue("key"), normalizeInput(v.r.PostFormValue("conclusion"))
-	run, _ := strconv.Atoi(v.r.PostFormValue("run")) // the API rejects an invalid run
+	key, text := v.Request.PathValue("key"), NormalizeInput(v.Request.PostFormValue("conclusion"))
+	run, _ := strconv.Atoi(v.Request.PostFormValue("run")) // the API rejects an invalid run
 	err := checkConclusionUnchanged(ctx, v, run, text)
 	if err != nil {
 		return showUnsavedConclusion(v, run, text, "", err)
 	}
 	done := "concluded"
-	if v.r.PostFormValue("do") == "delete" {
-		done, err = "conclusion-deleted", v.api.Conclusions().Delete(ctx, key, run)
-	} else if _, err = v.api.Conclusions().Put(ctx, key, run, text); err != nil {
+	if v.Request.PostFormValue("do") == "delete" {
+		done, err = "conclusion-deleted", v.API.Conclusions().Delete(ctx, key, run)
+	} else if _, err = v.API.Conclusions().Put(ctx, key, run, text); err != nil {
 		return showUnsavedConclusion(v, run, text, "", err)
 	}
 	if err != nil {
 		return err
 	}
-	return v.redirect(fmt.Sprintf("%sexperiments/%s?run=%d&done=%s#conclusion", Root, url.PathEscape(key), run, done))
+	return v.Redirect(fmt.Sprintf("%sexperiments/%s?run=%d&done=%s#conclusion", Root, url.PathEscape(key), run, done))
 }
 
 // checkConclusionUnchanged returns a conflict if another text was saved after the submitted form was loaded.
-func checkConclusionUnchanged(ctx context.Context, v *visit, run int, text string) error {
-	revision := v.r.PostFormValue("revision")
+func checkConclusionUnchanged(ctx context.Context, v *Visit, run int, text string) error {
+	revision := v.Request.PostFormValue("revision")
 	if revision == "" {
 		return nil
 	}
-	e, err := v.api.Experiment(ctx, v.r.PathValue("key"))
+	e, err := v.API.Experiment(ctx, v.Request.PathValue("key"))
 	if err != nil {
 		return err
 	}
-	current, err := loadConclusion(ctx, v.api, e, run, true)
+	current, err := LoadConclusion(ctx, v.API, e, run, true)
 	if err != nil || current.Saved == nil || current.Revision == revision || current.Saved.Text == text {
 		return err
 	}
@@ -87,25 +87,25 @@ func checkConclusionUnchanged(ctx context.Context, v *visit, run int, text strin
 // unsavedConclusion is the page that keeps the text of a conclusion that could not be saved.
 type unsavedConclusion struct {
 	Key    string
-	Rights rightsPart
+	Rights RightsPart
 }
 
 // showUnsavedConclusion shows the form again, with the user's text and the cause of the failure. It makes no API call,
 // because the cause may be an outage. before is a sentence that precedes the error message.
-func showUnsavedConclusion(v *visit, run int, text, before string, cause error) error {
+func showUnsavedConclusion(v *Visit, run int, text, before string, cause error) error {
 	status, reason := http.StatusServiceUnavailable, "The cluster did not respond. Try again in a moment."
-	if p, ok := asProblem(cause); ok {
+	if p, ok := AsProblem(cause); ok {
 		status, reason = p.Status, conclusionProblem(p.Field, p.Detail)
 	}
-	page := unsavedConclusion{Key: v.r.PathValue("key")}
-	page.Rights.Conclusion = conclusionPart{Run: run, Draft: text, Problem: before + "The conclusion was not saved. " + reason}
-	return v.show(status, "conclusion", "Conclusion", page)
+	page := unsavedConclusion{Key: v.Request.PathValue("key")}
+	page.Rights.Conclusion = ConclusionPart{Run: run, Draft: text, Problem: before + "The conclusion was not saved. " + reason}
+	return v.Show(status, "conclusion", "Conclusion", page)
 }
 
 // conclusionProblem turns the API's reason for refusing a conclusion into a sentence.
 func conclusionProblem(field, reason string) string {
 	if field == "text" {
-		return sentence("the text " + reason)
+		return Sentence("the text " + reason)
 	}
-	return sentence(reason)
+	return Sentence(reason)
 }

@@ -16,27 +16,27 @@ type confirmation struct {
 	IsOutdated bool   // the user has confirmed another preview, so nothing was saved
 }
 
-// confirmPreview records what the page's preview shows, and reports whether the user has pressed the save button of the same preview.
-func (v *visit) confirmPreview(pressedSave bool, shown ...any) bool {
+// ConfirmPreview records what the page's preview shows, and reports whether the user has pressed the save button of the same preview.
+func (v *Visit) ConfirmPreview(pressedSave bool, shown ...any) bool {
 	text, _ := json.Marshal(shown) //nolint:errchkjson,nolintlint // the parts were sent to the API, or received from the API
 	v.confirmation.Digest = fmt.Sprintf("%x", sha256.Sum256(text))
-	isSame := v.posted("previewed") == v.confirmation.Digest
+	isSame := v.Posted("previewed") == v.confirmation.Digest
 	if pressedSave && !isSame {
 		v.confirmation.IsOutdated = true
 	}
 	return pressedSave && isSame
 }
 
-// previewedCall sends a change to the API. The result shown holds the input and whatever else the preview shows, besides the impact.
-type previewedCall func(ctx context.Context) (shown any, err error)
+// PreviewedCall sends a change to the API. The result shown holds the input and whatever else the preview shows, besides the impact.
+type PreviewedCall func(ctx context.Context) (shown any, err error)
 
-// applyIfPreviewed makes call as a dry run, and then for real if confirmPreview allows that. It adds note to both calls.
-func (v *visit) applyIfPreviewed(ctx context.Context, note experiment.Note, pressedSave bool, call previewedCall) (applied bool, _ error) {
+// ApplyIfPreviewed makes call as a dry run, and then for real if ConfirmPreview allows that. It adds note to both calls.
+func (v *Visit) ApplyIfPreviewed(ctx context.Context, note experiment.Note, pressedSave bool, call PreviewedCall) (applied bool, _ error) {
 	if note.DryRun = true; note.Impact == nil {
 		note.Impact = new(experiment.Impact)
 	}
 	shown, err := call(experiment.WithNote(ctx, note))
-	if err != nil || !v.confirmPreview(pressedSave, shown, note.Impact) {
+	if err != nil || !v.ConfirmPreview(pressedSave, shown, note.Impact) {
 		return false, err
 	}
 	note.DryRun = false

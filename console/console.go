@@ -21,25 +21,25 @@ import (
 // New returns the handler for all paths below Root. Like regexp.MustCompile, it panics if an embedded template is
 // invalid.
 func New(o Options) http.Handler {
-	files := newStaticAssets(staticFiles)
-	c := newServer(o, parsePages(pageFiles, templateFuncs(files)))
+	files := NewStaticAssets(staticFiles)
+	c := NewServer(o, ParseTemplates(pageFiles, templateFuncs(files)))
 	mux := http.NewServeMux()
-	mux.HandleFunc("GET "+Root+"static/{file}", files.serve)
+	mux.HandleFunc("GET "+Root+"static/{file}", files.Serve)
 	for _, routes := range featureRoutes() {
 		for pattern, h := range routes {
 			method, path, _ := strings.Cut(pattern, " ")
-			mux.HandleFunc(method+" "+Root+path, c.serve(h))
+			mux.HandleFunc(method+" "+Root+path, c.Serve(h))
 		}
 	}
-	mux.HandleFunc(Root, c.serve(func(*visit) error { return errNoPage }))
+	mux.HandleFunc(Root, c.Serve(func(*Visit) error { return ErrNoPage }))
 	return withSecurityHeaders(mux)
 }
 
 // featureRoutes returns the routes of each feature. A route's key is an HTTP method and a path pattern below Root.
-func featureRoutes() []map[string]handler {
-	uploaded := newUploadStore()
-	return []map[string]handler{
-		{"GET {$}": serveHome},
+func featureRoutes() []map[string]Handler {
+	uploaded := NewStore()
+	return []map[string]Handler{
+		{"GET {$}": ServeHome},
 		signInRoutes(),
 		experimentFormRoutes(),
 		lifecycleRoutes(),
@@ -62,15 +62,15 @@ func featureRoutes() []map[string]handler {
 // a browser from / to the console.
 func Beside(api http.Handler, o Options) http.Handler {
 	o.API = api
-	pages, manualPages := New(o), withSecurityHeaders(http.StripPrefix(manualURL, manual.New(docs.Files)))
+	pages, manualPages := New(o), withSecurityHeaders(http.StripPrefix(ManualURL, manual.New(docs.Files)))
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch {
 		case strings.HasPrefix(r.URL.Path, Root):
 			pages.ServeHTTP(w, r)
-		case strings.HasPrefix(r.URL.Path, manualURL):
+		case strings.HasPrefix(r.URL.Path, ManualURL):
 			manualPages.ServeHTTP(w, r)
-		case r.URL.Path+"/" == manualURL:
-			http.Redirect(w, r, manualURL, http.StatusSeeOther)
+		case r.URL.Path+"/" == ManualURL:
+			http.Redirect(w, r, ManualURL, http.StatusSeeOther)
 		case r.URL.Path+"/" == Root, r.URL.Path == "/" && strings.Contains(r.Header.Get("Accept"), "text/html"):
 			http.Redirect(w, r, Root, http.StatusSeeOther)
 		default:

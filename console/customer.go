@@ -19,14 +19,14 @@ import (
 
 // customerPage is the user lookup, which explains the treatments of one unit.
 type customerPage struct {
-	formErrors
+	Errors
 
 	Type, ID   string           // the unit type and the ID to look up
 	Attributes string           // the attributes that the application would send, one per line
 	Types      []string         // the unit types to choose from
 	Found      *customerProfile // nil until the viewer has looked up an ID
 	Asked      string           // the key of the experiment to explain
-	Steps      []option         // the steps of that explanation
+	Steps      []Option         // the steps of that explanation
 }
 
 // maxTimelineEntries limits the timeline entries on one page.
@@ -76,18 +76,18 @@ type timelineEntry struct {
 	Unit   string // the merged ID that the entry belongs to, if not the requested ID
 }
 
-func serveCustomer(v *visit) error {
-	if !v.may(access.RoleExperimenter, access.RoleAssign) {
-		return missingRoleError("experimenter or assign")
+func serveCustomer(v *Visit) error {
+	if !v.May(access.RoleExperimenter, access.RoleAssign) {
+		return MissingRoleError("experimenter or assign")
 	}
-	ctx, cancel := v.pageContext()
+	ctx, cancel := v.PageContext()
 	defer cancel()
 	page := &customerPage{
-		formErrors: newFormErrors(), Attributes: normalizeInput(v.r.FormValue("attributes")), Asked: v.r.FormValue("why"),
-		Type: cmp.Or(v.r.FormValue("type"), "user"), ID: strings.TrimSpace(v.r.FormValue("id")), Types: []string{"user"},
+		Errors: NewErrors(), Attributes: NormalizeInput(v.Request.FormValue("attributes")), Asked: v.Request.FormValue("why"),
+		Type: cmp.Or(v.Request.FormValue("type"), "user"), ID: strings.TrimSpace(v.Request.FormValue("id")), Types: []string{"user"},
 	}
 	// Ignore errors: a user who may look up customers may lack access to experiments.
-	if layers, err := v.api.Layers(ctx); err == nil {
+	if layers, err := v.API.Layers(ctx); err == nil {
 		for _, l := range layers {
 			page.Types = append(page.Types, l.UnitType)
 		}
@@ -96,46 +96,46 @@ func serveCustomer(v *visit) error {
 		page.Types = slices.Compact(page.Types)
 	}
 	if page.ID == "" {
-		return v.show(http.StatusOK, "customer", "User lookup", page)
+		return v.Show(http.StatusOK, "customer", "User lookup", page)
 	}
-	h, err := v.api.UnitHistory(ctx, client.Unit{Type: page.Type, ID: page.ID})
+	h, err := v.API.UnitHistory(ctx, client.Unit{Type: page.Type, ID: page.ID})
 	if err == nil {
-		skip, _ := strconv.Atoi(v.r.FormValue("before")) // an invalid offset starts at the newest entry
-		page.Found = newCustomerProfile(h, v.zone, max(0, skip))
-		page.Found.Offers = recommendationsFor(ctx, v.api, h.Unit)
+		skip, _ := strconv.Atoi(v.Request.FormValue("before")) // an invalid offset starts at the newest entry
+		page.Found = newCustomerProfile(h, v.Zone, max(0, skip))
+		page.Found.Offers = recommendationsFor(ctx, v.API, h.Unit)
 		err = page.explain(ctx, v)
 	}
-	if err := page.addUnitAPIError(err, "attributes"); err != nil {
+	if err := page.AddUnitAPIError(err, "attributes"); err != nil {
 		return err
 	}
-	return v.show(page.status(), "customer", page.ID, page)
+	return v.Show(page.Status(), "customer", page.ID, page)
 }
 
 // explain adds the customer's current treatments, and the step-by-step explanation if one was requested.
-func (p *customerPage) explain(ctx context.Context, v *visit) (err error) {
+func (p *customerPage) explain(ctx context.Context, v *Visit) (err error) {
 	attributes := map[string]any{}
 	for line := range strings.Lines(p.Attributes) {
 		name, text, _ := strings.Cut(line, ":")
-		var list []any // attributes can be lists, which parseValues does not support
+		var list []any // attributes can be lists, which ParseValues does not support
 		if json.Unmarshal([]byte(text), &list) == nil {
 			attributes[strings.TrimSpace(name)] = list
 			continue
 		}
-		for name, value := range p.Problems.parseValues("attributes", line) {
+		for name, value := range p.Problems.ParseValues("attributes", line) {
 			attributes[name] = value
 		}
 	}
-	if p.Found.Gets, p.Found.Knows, err = currentTreatments(ctx, v.api, p.Found.History, attributes); err != nil || !p.Found.Knows {
+	if p.Found.Gets, p.Found.Knows, err = currentTreatments(ctx, v.API, p.Found.History, attributes); err != nil || !p.Found.Knows {
 		return err
 	}
-	flags, err := v.api.Flags().Explain(ctx, client.Question{Unit: p.Found.Unit, Attributes: attributes})
+	flags, err := v.API.Flags().Explain(ctx, client.Question{Unit: p.Found.Unit, Attributes: attributes})
 	p.Found.Flags = slices.DeleteFunc(flags, func(d experiment.FlagDecision) bool { return d.Source == experiment.SourceWrongUnitType })
 	if err != nil || p.Asked == "" {
 		return err
 	}
-	found, err := v.api.Explain(ctx, p.Asked, client.Question{Unit: p.Found.Unit, Attributes: attributes})
+	found, err := v.API.Explain(ctx, p.Asked, client.Question{Unit: p.Found.Unit, Attributes: attributes})
 	for _, step := range found.Steps {
-		p.Steps = append(p.Steps, option{Key: stepName(step), Text: cmp.Or(map[string]string{"true": "yes", "false": "no"}[step.Found], step.Found)})
+		p.Steps = append(p.Steps, Option{Key: stepName(step), Text: cmp.Or(map[string]string{"true": "yes", "false": "no"}[step.Found], step.Found)})
 	}
 	return err
 }
@@ -235,14 +235,14 @@ func describePurchase(e client.Event) string {
 	if e.Discounts != nil {
 		discount = *e.Discounts
 	}
-	paid := formatMoney(float64(total-discount), e.Currency)
+	paid := FormatMoney(float64(total-discount), e.Currency)
 	switch {
 	case total < 0:
-		return fmt.Sprintf("Received a refund of %s for the order%s", formatMoney(float64(discount-total), e.Currency), orderID)
+		return fmt.Sprintf("Received a refund of %s for the order%s", FormatMoney(float64(discount-total), e.Currency), orderID)
 	case total == 0 && orderID != "":
 		return "Cancelled the order" + orderID
 	case discount > 0:
-		return fmt.Sprintf("Ordered%s for %s, after %s off", orderID, paid, formatMoney(float64(discount), e.Currency))
+		return fmt.Sprintf("Ordered%s for %s, after %s off", orderID, paid, FormatMoney(float64(discount), e.Currency))
 	}
 	return fmt.Sprintf("Ordered%s for %s", orderID, paid)
 }
@@ -250,7 +250,7 @@ func describePurchase(e client.Event) string {
 func describeProperties(e client.Event) string {
 	var parts []string
 	if e.Value != nil {
-		parts = append(parts, significant(*e.Value, 6))
+		parts = append(parts, Significant(*e.Value, 6))
 	}
 	for _, name := range slices.Sorted(maps.Keys(e.Properties)) {
 		parts = append(parts, fmt.Sprintf("%s: %v", name, e.Properties[name].Any()))

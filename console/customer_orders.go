@@ -77,7 +77,7 @@ func (p orderEvents) summarize() order {
 	if isRefundedInFull && len(p.totals) > 0 {
 		sum = experiment.OrderTotal{}
 	}
-	o.Total, o.Discounts = formatMoney(float64(sum.ItemsTotal-sum.Discounts), p.currency), formatMoney(float64(sum.Discounts), p.currency)
+	o.Total, o.Discounts = FormatMoney(float64(sum.ItemsTotal-sum.Discounts), p.currency), FormatMoney(float64(sum.Discounts), p.currency)
 	switch {
 	case isRefundedInFull:
 		o.State = "refunded"

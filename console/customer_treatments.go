@@ -44,7 +44,7 @@ func (g currentTreatment) rank() int {
 // that never enrolled the customer. allowed is false if the viewer lacks permission.
 func currentTreatments(ctx context.Context, api *client.Client, h client.History, attributes map[string]any) (out []currentTreatment, allowed bool, err error) {
 	accounts, err := api.ExplainAll(ctx, h.Unit, attributes)
-	if p, ok := asProblem(err); ok && p.Status == http.StatusForbidden {
+	if p, ok := AsProblem(err); ok && p.Status == http.StatusForbidden {
 		return nil, false, nil
 	} else if err != nil {
 		return nil, true, err
@@ -74,7 +74,7 @@ func stepName(f experiment.Finding) string {
 	name := cmp.Or(map[string]string{
 		"unit_type": "Unit type", "switched_off": "Switched off", "tester": "Tester", "assignment": "Stored assignment", "schedule": "Schedule",
 		"slot": "Traffic slot", "claim": "Other experiment in the layer", "requires": "Prerequisite", "draw": "Bucketing", "rule": "Targeting rule",
-	}[f.Check], sentenceCase(strings.ReplaceAll(f.Check, "_", " ")))
+	}[f.Check], SentenceCase(strings.ReplaceAll(f.Check, "_", " ")))
 	if f.Experiment != "" {
 		return name + ", in " + f.Experiment
 	}

@@ -21,96 +21,96 @@ func formFields() []string {
 
 // definition converts the form to a definition, and returns the validation errors by field. base is the stored definition,
 // or zero for a new experiment. The slots are copied from base, and times that are unchanged from base keep their seconds.
-func (d *draft) definition(base experiment.Definition, zone *time.Location) (experiment.Definition, problems) {
-	errs := problems{}
-	names := keyAndName{Key: d.Key, Name: d.Name}.normalized()
+func (d *draft) definition(base experiment.Definition, zone *time.Location) (experiment.Definition, Problems) {
+	errs := Problems{}
+	names := KeyAndName{Key: d.Key, Name: d.Name}.Normalized()
 	switch {
-	case names == keyAndName{}:
+	case names == KeyAndName{}:
 		errs["name"] = "Enter a name, such as Green button."
 	case names.Key == "":
 		errs["key"] = "No key can be derived from this name. Enter a key that consists of lowercase Latin letters, digits and _."
 	}
 	out := experiment.Definition{
-		Key: names.Key, Name: names.Name, Description: keepIfUnchanged(d.Description, base.Description),
-		Owner: d.Owner, Tags: parseTags(d.Tags), Layer: d.Layer, Slots: base.Slots,
+		Key: names.Key, Name: names.Name, Description: KeepIfUnchanged(d.Description, base.Description),
+		Owner: d.Owner, Tags: ParseTags(d.Tags), Layer: d.Layer, Slots: base.Slots,
 	}
-	out.Eligible, out.AA, out.FixedHorizon = keepIfUnchanged(d.Eligible, base.Eligible), d.AA, d.FixedHorizon
-	out.Start, out.End = errs.parseTime("start", d.Start, base.Start, zone), errs.parseTime("end", d.End, base.End, zone)
-	out.MaxUnits = errs.parseInt("max_units", d.MaxUnits)
-	out.PlannedUnits, out.ExpectedUnits = errs.parseInt("planned_units", d.Planned), errs.parseInt("expected_units", d.Expected)
+	out.Eligible, out.AA, out.FixedHorizon = KeepIfUnchanged(d.Eligible, base.Eligible), d.AA, d.FixedHorizon
+	out.Start, out.End = errs.ParseTime("start", d.Start, base.Start, zone), errs.ParseTime("end", d.End, base.End, zone)
+	out.MaxUnits = errs.ParseInt("max_units", d.MaxUnits)
+	out.PlannedUnits, out.ExpectedUnits = errs.ParseInt("planned_units", d.Planned), errs.ParseInt("expected_units", d.Expected)
 	if out.SignificanceLevel = base.SignificanceLevel; d.Significance != significanceText(base) {
-		out.SignificanceLevel = errs.parseSignificanceLevel(d.Significance)
+		out.SignificanceLevel = errs.ParseSignificanceLevel(d.Significance)
 	}
 	if d.FollowUp != "" {
-		out.FollowUpHours = new(errs.parseNumber("follow_up_hours", d.FollowUp))
+		out.FollowUpHours = new(errs.ParseNumber("follow_up_hours", d.FollowUp))
 	}
 	out.Factors, out.Ramp = d.parseFactors(errs), d.parseRamp(errs, base.Ramp, zone)
 	out.Treatments, out.Metrics = d.parseTreatments(errs), d.parseMetrics(errs)
 	for _, r := range d.Requires {
-		out.Requires = append(out.Requires, experiment.Requirement{Experiment: r.Experiment, Treatments: splitList(r.Treatments)})
+		out.Requires = append(out.Requires, experiment.Requirement{Experiment: r.Experiment, Treatments: SplitList(r.Treatments)})
 	}
 	return out, errs
 }
 
 // significanceText formats the significance level of d as a percentage, or returns "" if d sets none.
 func significanceText(d experiment.Definition) string {
-	return numberText(math.Round(1e8*d.SignificanceLevel) / 1e6) // rounded to hide floating-point error
+	return NumberText(math.Round(1e8*d.SignificanceLevel) / 1e6) // rounded to hide floating-point error
 }
 
-func (d *draft) parseTreatments(errs problems) []experiment.Treatment {
-	typed := make([]keyAndName, len(d.Treatments))
+func (d *draft) parseTreatments(errs Problems) []experiment.Treatment {
+	typed := make([]KeyAndName, len(d.Treatments))
 	for i, t := range d.Treatments {
-		typed[i] = keyAndName{Key: t.Key, Name: t.Name}
+		typed[i] = KeyAndName{Key: t.Key, Name: t.Name}
 	}
 	var out []experiment.Treatment
-	for i, names := range normalizeAll("treatment", typed) {
+	for i, names := range NormalizeAll("treatment", typed) {
 		t, field := d.Treatments[i], fmt.Sprintf("treatments[%d].", i)
 		if names.Key == "" {
 			errs[field+"name"] = "Enter a name, or remove the treatment."
 		}
 		out = append(out, experiment.Treatment{
-			Key: names.Key, Name: names.Name, Control: d.Control == strconv.Itoa(i), Weight: int(errs.parseInt(field+"weight", t.Weight)),
-			Emptied: t.Emptied, Values: errs.parseValues(field+"values", t.Values),
+			Key: names.Key, Name: names.Name, Control: d.Control == strconv.Itoa(i), Weight: int(errs.ParseInt(field+"weight", t.Weight)),
+			Emptied: t.Emptied, Values: errs.ParseValues(field+"values", t.Values),
 		})
 	}
 	return out
 }
 
-func (d *draft) parseMetrics(errs problems) []experiment.Metric {
-	typed := make([]keyAndName, len(d.Metrics))
+func (d *draft) parseMetrics(errs Problems) []experiment.Metric {
+	typed := make([]KeyAndName, len(d.Metrics))
 	for i, m := range d.Metrics {
-		typed[i] = keyAndName{Key: m.Key, Name: m.Name}
+		typed[i] = KeyAndName{Key: m.Key, Name: m.Name}
 	}
 	var out []experiment.Metric
-	for i, names := range normalizeAll("metric", typed) {
+	for i, names := range NormalizeAll("metric", typed) {
 		m, field := d.Metrics[i], fmt.Sprintf("metrics[%d].", i)
 		if m.Key, m.Name = names.Key, names.Name; m.Key == "" {
 			errs[field+"name"] = "Enter a name, or remove the metric."
 		}
-		out = append(out, m.toMetric(errs, field))
+		out = append(out, m.ToMetric(errs, field))
 	}
 	return out
 }
 
-func (d *draft) parseFactors(errs problems) []experiment.Factor {
+func (d *draft) parseFactors(errs Problems) []experiment.Factor {
 	var out []experiment.Factor
 	for i, f := range d.Factors {
-		out = append(out, experiment.Factor{Name: f.Name, Levels: errs.parseLevels(fmt.Sprintf("factors[%d].levels", i), f.Levels)})
+		out = append(out, experiment.Factor{Name: f.Name, Levels: errs.ParseLevels(fmt.Sprintf("factors[%d].levels", i), f.Levels)})
 	}
 	return out
 }
 
 // parseRamp converts the form's ramp steps. Unchanged times keep their seconds.
-func (d *draft) parseRamp(errs problems, stored []experiment.RampStep, zone *time.Location) []experiment.RampStep {
+func (d *draft) parseRamp(errs Problems, stored []experiment.RampStep, zone *time.Location) []experiment.RampStep {
 	var out []experiment.RampStep
 	for i, step := range d.Ramp {
 		field := fmt.Sprintf("ramp[%d].", i)
 		var before *time.Time
-		if j := slices.IndexFunc(stored, func(s experiment.RampStep) bool { return localTime(&s.At, zone) == step.At }); j >= 0 {
+		if j := slices.IndexFunc(stored, func(s experiment.RampStep) bool { return LocalTime(&s.At, zone) == step.At }); j >= 0 {
 			before, stored = &stored[j].At, stored[j+1:]
 		}
-		next := experiment.RampStep{Slots: slotsOf(errs.parseNumber(field+"slots", step.Share))}
-		if at := errs.parseTime(field+"at", step.At, before, zone); at != nil {
+		next := experiment.RampStep{Slots: SlotsOf(errs.ParseNumber(field+"slots", step.Share))}
+		if at := errs.ParseTime(field+"at", step.At, before, zone); at != nil {
 			next.At = *at
 		}
 		out = append(out, next)

@@ -8,15 +8,15 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 )
 
-// dependents lists the experiments that use a domain, a segment or a shared metric.
-type dependents []client.Experiment
+// Dependents lists the experiments that use a domain, a segment or a shared metric.
+type Dependents []client.Experiment
 
 // maxDependents limits how many dependent experiments a page names.
 const maxDependents = 20
 
-// findDependents returns the unarchived experiments for which uses returns true, with the running or paused experiments first.
-func findDependents(experiments []client.Experiment, uses func(client.Experiment) bool) dependents {
-	var live, others dependents
+// FindDependents returns the unarchived experiments for which uses returns true, with the running or paused experiments first.
+func FindDependents(experiments []client.Experiment, uses func(client.Experiment) bool) Dependents {
+	var live, others Dependents
 	for _, e := range experiments {
 		switch {
 		case e.State == experiment.StateArchived || !uses(e):
@@ -30,13 +30,13 @@ func findDependents(experiments []client.Experiment, uses func(client.Experiment
 }
 
 // First returns the experiments that the page names.
-func (u dependents) First() dependents { return u[:min(len(u), maxDependents)] }
+func (u Dependents) First() Dependents { return u[:min(len(u), maxDependents)] }
 
 // Others returns the number of experiments that First omits.
-func (u dependents) Others() int { return max(0, len(u)-maxDependents) }
+func (u Dependents) Others() int { return max(0, len(u)-maxDependents) }
 
-// listLiveKeys returns the keys of the first experiments that are running or paused.
-func (u dependents) listLiveKeys() (keys []string) {
+// ListLiveKeys returns the keys of the first experiments that are running or paused.
+func (u Dependents) ListLiveKeys() (keys []string) {
 	for _, e := range u.First() {
 		if e.State.Live() {
 			keys = append(keys, e.Key)
@@ -45,28 +45,29 @@ func (u dependents) listLiveKeys() (keys []string) {
 	return keys
 }
 
-// segmentRow is a segment with the definitions whose rules refer to it, directly or through other segments.
-type segmentRow struct {
+// SegmentRow is a segment with the definitions whose rules refer to it, directly or through other segments.
+type SegmentRow struct {
 	experiment.Segment
 
-	Users dependents
+	Users Dependents
 	Usage experiment.Usage
 }
 
-func segmentRows(ctx context.Context, v *visit) ([]segmentRow, error) {
-	segments, err := v.api.Targets().Segments(ctx)
+// SegmentRows returns all segments, each with the definitions that use the segment.
+func SegmentRows(ctx context.Context, v *Visit) ([]SegmentRow, error) {
+	segments, err := v.API.Targets().Segments(ctx)
 	if err != nil || len(segments) == 0 {
 		return nil, err
 	}
-	usage, err := v.api.Targets().Usage(ctx)
+	usage, err := v.API.Targets().Usage(ctx)
 	if err != nil {
 		return nil, err
 	}
-	experiments, err := v.api.Experiments(ctx, "")
-	rows := make([]segmentRow, len(segments))
+	experiments, err := v.API.Experiments(ctx, "")
+	rows := make([]SegmentRow, len(segments))
 	for i, g := range segments {
 		used := usage.Segments[g.Key]
-		rows[i] = segmentRow{g, findDependents(experiments, func(e client.Experiment) bool { return slices.Contains(used.Experiments, e.Key) }), used}
+		rows[i] = SegmentRow{g, FindDependents(experiments, func(e client.Experiment) bool { return slices.Contains(used.Experiments, e.Key) }), used}
 	}
 	return rows, err
 }

@@ -17,26 +17,26 @@ type domainRow struct {
 	experiment.Domain
 
 	Share string     // the domain's share of its parent's units
-	Users dependents // the experiments in the domain
+	Users Dependents // the experiments in the domain
 }
 
 // domainRows returns all domains. The root domain "everyone" comes first, even if it has never been stored.
-func domainRows(s catalog) []domainRow {
+func domainRows(s Catalog) []domainRow {
 	domains := []experiment.Domain{{Key: experiment.EveryoneDomain}}
 	parents, layerDomains := map[string]string{}, map[string]string{}
-	for _, d := range s.domains {
+	for _, d := range s.Domains {
 		if parents[d.Key] = d.Parent; d.Key == experiment.EveryoneDomain {
 			domains[0] = d
 		} else {
 			domains = append(domains, d)
 		}
 	}
-	for _, l := range s.layers {
+	for _, l := range s.Layers {
 		layerDomains[l.Key] = l.Domain
 	}
 	rows := make([]domainRow, len(domains))
 	for i, d := range domains {
-		rows[i] = domainRow{Domain: d, Share: percent(shareOf(d.Slots)), Users: findDependents(s.experiments, func(e client.Experiment) bool {
+		rows[i] = domainRow{Domain: d, Share: Percent(ShareOf(d.Slots)), Users: FindDependents(s.Experiments, func(e client.Experiment) bool {
 			ancestor := cmp.Or(layerDomains[e.Layer], experiment.EveryoneDomain)
 			for ancestor != "" && ancestor != d.Key {
 				ancestor = parents[ancestor]
@@ -47,19 +47,19 @@ func domainRows(s catalog) []domainRow {
 	return rows
 }
 
-func listDomains(v *visit) error {
-	ctx, cancel := v.pageContext()
+func listDomains(v *Visit) error {
+	ctx, cancel := v.PageContext()
 	defer cancel()
-	s, err := loadCatalog(ctx, v)
+	s, err := LoadCatalog(ctx, v)
 	if err != nil {
 		return err
 	}
-	return v.show(http.StatusOK, "domains", "Domains and holdouts", domainRows(s))
+	return v.Show(http.StatusOK, "domains", "Domains and holdouts", domainRows(s))
 }
 
 // domainPage is the page that shows and edits a domain.
 type domainPage struct {
-	targetForm
+	State
 
 	Is   domainRow   // the stored domain
 	All  []domainRow // all domains
@@ -70,42 +70,42 @@ type domainPage struct {
 	SecondPerson                                     bool   // an experiment needs an approval to start
 }
 
-func editDomain(v *visit) error {
-	ctx, cancel := v.pageContext()
+func editDomain(v *Visit) error {
+	ctx, cancel := v.PageContext()
 	defer cancel()
-	s, err := loadCatalog(ctx, v)
+	s, err := LoadCatalog(ctx, v)
 	if err != nil {
 		return err
 	}
-	p := &domainPage{targetForm: newTargetForm(v), All: domainRows(s), Parent: experiment.EveryoneDomain}
+	p := &domainPage{State: NewState(v), All: domainRows(s), Parent: experiment.EveryoneDomain}
 	title := "New domain"
-	if key := v.r.PathValue("key"); !p.New {
+	if key := v.Request.PathValue("key"); !p.New {
 		i := p.find(key)
 		if i < 0 {
-			return notFoundError("domain", key)
+			return NotFoundError("domain", key)
 		}
 		p.Is, p.Users, p.Told, title = p.All[i], p.All[i].Users, describeDomain(p.All[i].Domain), key
-		usage, err := v.api.Targets().Usage(ctx)
+		usage, err := v.API.Targets().Usage(ctx)
 		if err != nil {
 			return err
 		}
 		p.Usage = usage.Domains[key]
-		if err := p.loadHistory(ctx, v, experiment.TargetDomain, key, false); err != nil {
+		if err := p.LoadHistory(ctx, v, experiment.TargetDomain, key, false); err != nil {
 			return err
 		}
 	}
-	if v.isPost() {
+	if v.IsPost() {
 		if key, err := p.save(ctx, v); err != nil {
 			return err
 		} else if key != "" {
-			return v.redirect(Root + "domains/" + url.PathEscape(key) + "?done=saved")
+			return v.Redirect(Root + "domains/" + url.PathEscape(key) + "?done=saved")
 		}
 	} else if d := p.Is.Domain; !p.New {
-		p.Description, p.Parent, p.Values = d.Description, d.Parent, valuesText(d.Values)
-		p.Share, p.Holdout = shareText(slotsIn(d.Slots)), shareText(d.Holdout)
+		p.Description, p.Parent, p.Values = d.Description, d.Parent, ValuesText(d.Values)
+		p.Share, p.Holdout = ShareText(SlotsIn(d.Slots)), ShareText(d.Holdout)
 		p.Withhold, p.SecondPerson, p.Version = d.Withhold, d.SecondPerson, max(1, d.Version) // "everyone" has version 1 before its first change
 	}
-	return v.show(p.status(), "domain", title, p)
+	return v.Show(p.Status(), "domain", title, p)
 }
 
 // find returns the index of a domain in p.All, or -1.
@@ -115,16 +115,16 @@ func (p *domainPage) find(key string) int {
 
 // save saves the form and returns the domain's key. After a validation error or a dry run, it returns "" and leaves the
 // problems or the preview in p.
-func (p *domainPage) save(ctx context.Context, v *visit) (key string, err error) {
-	p.Key, p.Description, p.Parent, p.Share = v.posted("key"), v.posted("description"), v.posted("parent"), v.posted("slots")
-	p.Holdout, p.Values = v.posted("holdout"), v.posted("values")
-	p.Withhold, p.SecondPerson = v.r.PostForm.Has("withhold_shipped"), v.r.PostForm.Has("second_person")
+func (p *domainPage) save(ctx context.Context, v *Visit) (key string, err error) {
+	p.Key, p.Description, p.Parent, p.Share = v.Posted("key"), v.Posted("description"), v.Posted("parent"), v.Posted("slots")
+	p.Holdout, p.Values = v.Posted("holdout"), v.Posted("values")
+	p.Withhold, p.SecondPerson = v.Request.PostForm.Has("withhold_shipped"), v.Request.PostForm.Has("second_person")
 	d := experiment.Domain{
-		Key: p.Is.Key, Description: p.Description, Holdout: slotsOf(p.Problems.parseNumber("holdout", p.Holdout)), Values: p.Problems.parseValues("values", p.Values),
+		Key: p.Is.Key, Description: p.Description, Holdout: SlotsOf(p.Problems.ParseNumber("holdout", p.Holdout)), Values: p.Problems.ParseValues("values", p.Values),
 		Withhold: p.Withhold, SecondPerson: p.SecondPerson,
 	}
 	if p.New {
-		d.Key = p.newKey("key", p.Key, func(key string) bool { return p.find(key) >= 0 })
+		d.Key = p.NewKey("key", p.Key, func(key string) bool { return p.find(key) >= 0 })
 	}
 	if d.Holdout < 0 || d.Holdout > experiment.SlotCount {
 		p.Problems["holdout"] = "Must be between 0 and 100."
@@ -132,58 +132,58 @@ func (p *domainPage) save(ctx context.Context, v *visit) (key string, err error)
 	if p.Is.Key != experiment.EveryoneDomain {
 		d.Parent, d.Slots = p.Parent, p.allocateSlots()
 	}
-	if p.hasErrors() {
+	if p.HasErrors() {
 		return "", nil
 	}
 	version := p.Version
 	if p.Is.Version == 0 {
 		version = 0
 	}
-	saved, err := p.saveIfPreviewed(ctx, v, func(ctx context.Context) (any, error) {
-		_, err := v.api.Targets().PutDomain(ctx, d, version)
+	saved, err := p.SaveIfPreviewed(ctx, v, func(ctx context.Context) (any, error) {
+		_, err := v.API.Targets().PutDomain(ctx, d, version)
 		return d, err
 	})
 	if err != nil {
-		return "", p.addAPIError(err, "key", "description", "parent", "slots", "holdout", "values", "second_person", "reason")
+		return "", p.AddAPIError(err, "key", "description", "parent", "slots", "holdout", "values", "second_person", "reason")
 	}
 	if saved {
 		return d.Key, nil
 	}
-	p.setPreview(describeDomain(d), experiment.DomainChanges(p.Is.Domain, d))
-	p.addImpact(v)
+	p.SetPreview(describeDomain(d), experiment.DomainChanges(p.Is.Domain, d))
+	p.AddImpact(v)
 	return "", nil
 }
 
-// allocateSlots returns the slots for the traffic share in the form. It records an invalid or unavailable share in p.Problems.
+// AllocateSlots returns the slots for the traffic share in the form. It records an invalid or unavailable share in p.Problems.
 func (p *domainPage) allocateSlots() []experiment.SlotRange {
 	free := []experiment.SlotRange{{From: 0, To: experiment.SlotCount}}
 	for _, o := range p.All {
 		if o.Parent == p.Parent && o.Key != p.Is.Key {
-			free = subtractSlots(free, o.Slots)
+			free = SubtractSlots(free, o.Slots)
 		}
 	}
 	var owned []experiment.SlotRange
 	if p.Is.Parent == p.Parent {
 		owned = p.Is.Slots
 	}
-	want := slotsOf(p.Problems.parseNumber("slots", p.Share))
+	want := SlotsOf(p.Problems.ParseNumber("slots", p.Share))
 	switch {
 	case p.Problems["slots"] != "":
 	case want < 0 || want == 0 && p.New || want > experiment.SlotCount:
 		p.Problems["slots"] = "Must be between 0.01 and 100."
-	case want > slotsIn(free):
-		p.Problems["slots"] = fmt.Sprintf("Only %s of %s is free. Other domains use the rest.", percent(shareOf(free)), p.Parent)
+	case want > SlotsIn(free):
+		p.Problems["slots"] = fmt.Sprintf("Only %s of %s is free. Other domains use the rest.", Percent(ShareOf(free)), p.Parent)
 	}
-	return allocateSlots(owned, free, max(0, want))
+	return AllocateSlots(owned, free, max(0, want))
 }
 
 // describeDomain describes a domain in a few sentences.
 func describeDomain(d experiment.Domain) string {
 	text := "This domain contains all units."
 	if d.Key != experiment.EveryoneDomain {
-		text = fmt.Sprintf("The domain %s contains %s of the units of %s.", d.Key, percent(shareOf(d.Slots)), d.Parent)
+		text = fmt.Sprintf("The domain %s contains %s of the units of %s.", d.Key, Percent(ShareOf(d.Slots)), d.Parent)
 	}
-	holdoutShare := percent(float64(d.Holdout) / experiment.SlotCount)
+	holdoutShare := Percent(float64(d.Holdout) / experiment.SlotCount)
 	switch {
 	case d.Holdout == 0:
 		text += " The domain has no holdout."

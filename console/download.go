@@ -7,15 +7,16 @@ import (
 	"path"
 )
 
-func isResultFile(name string) bool { return name == "result.csv" || name == "result.xlsx" }
+// IsResultFile reports whether name is the file name of a result's download.
+func IsResultFile(name string) bool { return name == "result.csv" || name == "result.xlsx" }
 
 // sendTable sends the table of a rendered page that the file name selects.
-func (v *visit) sendTable(page []byte, file string) error {
-	var cells [][]sheetCell
-	_, err := rewriteTables(page, func(_ *bytes.Buffer, t table) error {
-		if t.name+path.Ext(file) == file {
-			t.sort(v.r.URL.Query())
-			cells = t.cells()
+func (v *Visit) sendTable(page []byte, file string) error {
+	var cells [][]Cell
+	_, err := Rewrite(page, func(_ *bytes.Buffer, t Table) error {
+		if t.Name+path.Ext(file) == file {
+			t.Sort(v.Request.URL.Query())
+			cells = t.Cells()
 		}
 		return nil
 	})
@@ -23,32 +24,32 @@ func (v *visit) sendTable(page []byte, file string) error {
 	case err != nil:
 		return err
 	case cells == nil:
-		return errNoPage
+		return ErrNoPage
 	}
-	return v.sendSheet(file, cells)
+	return v.SendSheet(file, cells)
 }
 
-// sendSheet sends cells as a CSV or Excel file, depending on the file name's extension.
-func (v *visit) sendSheet(file string, cells [][]sheetCell) (err error) {
-	cells = addFileNotes(v, file, cells, func(text string) sheetCell { return sheetCell{text: text} })
+// SendSheet sends cells as a CSV or Excel file, depending on the file name's extension.
+func (v *Visit) SendSheet(file string, cells [][]Cell) (err error) {
+	cells = AddFileNotes(v, file, cells, func(text string) Cell { return Cell{Text: text} })
 	var b bytes.Buffer
 	var media string
 	switch path.Ext(file) {
 	case ".csv":
-		media, err = "text/csv; charset=utf-8; header=present", writeCSV(&b, cells)
+		media, err = "text/csv; charset=utf-8; header=present", WriteCSV(&b, cells)
 	case ".xlsx":
-		media, err = "application/vnd.openxmlformats-officedocument.spreadsheetml.sheet", writeWorkbook(&b, cells)
+		media, err = "application/vnd.openxmlformats-officedocument.spreadsheetml.sheet", WriteWorkbook(&b, cells)
 	default:
-		return errNoPage
+		return ErrNoPage
 	}
 	if err != nil {
 		return fmt.Errorf("write %s: %w", file, err)
 	}
-	if key := v.r.PathValue("key"); key != "" {
+	if key := v.Request.PathValue("key"); key != "" {
 		file = key + "-" + file
 	}
-	v.w.Header().Set("Content-Type", media)
-	v.w.Header().Set("Content-Disposition", mime.FormatMediaType("attachment", map[string]string{"filename": file}))
-	_, _ = v.w.Write(b.Bytes()) // a write fails only if the client has disconnected
+	v.Writer.Header().Set("Content-Type", media)
+	v.Writer.Header().Set("Content-Disposition", mime.FormatMediaType("attachment", map[string]string{"filename": file}))
+	_, _ = v.Writer.Write(b.Bytes()) // a write fails only if the client has disconnected
 	return nil
 }

@@ -25,7 +25,7 @@ type draft struct {
 	Control                       string // the index of the control treatment
 	Factors                       []factorDraft
 	AA                            bool // the experiment is an A/A test
-	Metrics                       []metricDraft
+	Metrics                       []Draft
 	Eligible                      string // the targeting rule
 	Requires                      []requirementDraft
 	Start, End                    string // in the viewer's time zone
@@ -64,14 +64,14 @@ func newDraft(shared ...experiment.SharedMetric) draft {
 		Treatments: []treatmentDraft{{Name: "old", Weight: "1"}, {Name: "new", Weight: "1"}},
 	}
 	if !slices.ContainsFunc(shared, func(s experiment.SharedMetric) bool { return s.Default && (s.IsGoal() || s.Key == "buyers") }) {
-		d.Metrics = []metricDraft{{Name: "buyers", Kind: string(experiment.MetricConversion), Event: experiment.EventPurchase, Role: roleGoal}}
+		d.Metrics = []Draft{{Name: "buyers", Kind: string(experiment.MetricConversion), Event: experiment.EventPurchase, Role: RoleGoal}}
 	}
 	return d
 }
 
 // copyOf returns the form for a new experiment that is modeled on e. It omits what belongs to the history of e: its
 // dates, its withdrawn treatments and the bucketing of another system.
-func copyOf(e client.Experiment, zone *time.Location, s catalog) draft {
+func copyOf(e client.Experiment, zone *time.Location, s Catalog) draft {
 	e.Start, e.End, e.Ramp, e.Version = nil, nil, nil, 0
 	d := draftOf(e, zone)
 	d.Key, d.Name = "", "Copy of "+e.Title()
@@ -81,11 +81,11 @@ func copyOf(e client.Experiment, zone *time.Location, s catalog) draft {
 		}
 	}
 	for i, m := range d.Metrics { // a metric that is no longer shared becomes a private metric
-		d.Metrics[i].Shared = m.Shared && slices.ContainsFunc(s.shared, func(o experiment.SharedMetric) bool { return o.Key == m.Key })
+		d.Metrics[i].Shared = m.Shared && slices.ContainsFunc(s.Shared, func(o experiment.SharedMetric) bool { return o.Key == m.Key })
 	}
-	layer := s.layer(e.Layer)
+	layer := s.Layer(e.Layer)
 	d.UnitType, d.Domain = layer.UnitType, layer.Domain
-	if slotsIn(freeSlots(e.Layer, "", s.experiments)) < slotsIn(e.Slots) {
+	if SlotsIn(FreeSlots(e.Layer, "", s.Experiments)) < SlotsIn(e.Slots) {
 		d.Layer = ""
 	}
 	return d
@@ -98,15 +98,15 @@ func byWeight(a, b experiment.Treatment) int {
 // draftOf fills the form from an experiment.
 func draftOf(e client.Experiment, zone *time.Location) draft {
 	d := draft{
-		Key: e.Key, Name: e.Name, Description: e.Description, Owner: e.Owner, Layer: e.Layer, Share: shareText(slotsIn(e.Slots)), Eligible: e.Eligible, AA: e.AA,
-		Start: localTime(e.Start, zone), End: localTime(e.End, zone), FixedHorizon: e.FixedHorizon, Version: e.Version, Tags: strings.Join(e.Tags, ", "),
+		Key: e.Key, Name: e.Name, Description: e.Description, Owner: e.Owner, Layer: e.Layer, Share: ShareText(SlotsIn(e.Slots)), Eligible: e.Eligible, AA: e.AA,
+		Start: LocalTime(e.Start, zone), End: LocalTime(e.End, zone), FixedHorizon: e.FixedHorizon, Version: e.Version, Tags: strings.Join(e.Tags, ", "),
 	}
 	d.Significance = significanceText(e.Definition)
 	if e.PlannedUnits > 0 {
 		d.Planned = strconv.FormatInt(e.PlannedUnits, 10)
 	}
 	if e.FollowUpHours != nil {
-		d.FollowUp = cmp.Or(numberText(*e.FollowUpHours), "0")
+		d.FollowUp = cmp.Or(NumberText(*e.FollowUpHours), "0")
 	}
 	if e.ExpectedUnits > 0 {
 		d.Expected = strconv.FormatInt(e.ExpectedUnits, 10)
@@ -121,27 +121,27 @@ func draftOf(e client.Experiment, zone *time.Location) draft {
 		d.Treatments = append(d.Treatments, treatmentDraftOf(t))
 	}
 	for _, f := range e.Factors {
-		d.Factors = append(d.Factors, factorDraft{f.Name, levelsText(f.Levels)})
+		d.Factors = append(d.Factors, factorDraft{f.Name, LevelsText(f.Levels)})
 	}
 	for _, r := range e.Requires {
 		d.Requires = append(d.Requires, requirementDraft{r.Experiment, strings.Join(r.Treatments, ", ")})
 	}
 	for _, step := range e.Ramp {
-		d.Ramp = append(d.Ramp, rampStepDraft{localTime(&step.At, zone), shareText(step.Slots)})
+		d.Ramp = append(d.Ramp, rampStepDraft{LocalTime(&step.At, zone), ShareText(step.Slots)})
 	}
 	for _, m := range e.Metrics {
-		d.Metrics = append(d.Metrics, metricDraftOf(m))
+		d.Metrics = append(d.Metrics, DraftOf(m))
 	}
 	return d
 }
 
 func treatmentDraftOf(t experiment.Treatment) treatmentDraft {
-	return treatmentDraft{t.Key, t.Name, strconv.Itoa(t.Weight), valuesText(t.Values), t.Emptied}
+	return treatmentDraft{t.Key, t.Name, strconv.Itoa(t.Weight), ValuesText(t.Values), t.Emptied}
 }
 
 // readDraft reads a submitted form.
 func readDraft(q url.Values) draft {
-	get := func(name string) string { return normalizeInput(q.Get(name)) }
+	get := func(name string) string { return NormalizeInput(q.Get(name)) }
 	d := draft{
 		Key: get("key"), Name: get("name"), Domain: get("domain"), Description: get("description"), Owner: get("owner"), AA: q.Has("aa"),
 		Layer: get("layer"), UnitType: get("unit_type"), Share: get("slots"), Control: get("control"),
@@ -162,7 +162,7 @@ func readDraft(q url.Values) draft {
 	})
 	forEachRow(q, "ramp", "at", func(prefix string) { d.Ramp = append(d.Ramp, rampStepDraft{get(prefix + "at"), get(prefix + "slots")}) })
 	forEachRow(q, "metrics", "key", func(prefix string) {
-		d.Metrics = append(d.Metrics, readMetricDraft(q, prefix))
+		d.Metrics = append(d.Metrics, ReadDraft(q, prefix))
 	})
 	return d
 }
@@ -196,7 +196,7 @@ func (d *draft) handleRowButton(button string) bool {
 	case "add-step":
 		d.Ramp = append(d.Ramp, rampStepDraft{})
 	case "add-metric":
-		d.Metrics = append(d.Metrics, metricDraft{Kind: string(experiment.MetricConversion), Role: roleGoal})
+		d.Metrics = append(d.Metrics, Draft{Kind: string(experiment.MetricConversion), Role: RoleGoal})
 	case "drop-treatment":
 		d.Treatments = removeRow(d.Treatments, i)
 		if control, _ := strconv.Atoi(d.Control); control >= i && control > 0 {
@@ -241,15 +241,15 @@ func (d *draft) rewrittenNumbers() (warnings []string) {
 	var typed []string
 	for _, t := range d.Treatments {
 		for line := range strings.Lines(t.Values) {
-			_, value, _ := cutValue(line)
+			_, value, _ := CutValue(line)
 			typed = append(typed, value)
 		}
 	}
 	slices.Sort(typed)
 	for _, text := range slices.Compact(typed) {
-		v := valueFrom(text)
-		if _, isFloat := v.Any().(float64); isFloat && valueText(v) != text {
-			warnings = append(warnings, fmt.Sprintf("%s is saved as the number %s. To keep it as text, write %s.", text, valueText(v), strconv.Quote(text)))
+		v := ValueFrom(text)
+		if _, isFloat := v.Any().(float64); isFloat && ValueText(v) != text {
+			warnings = append(warnings, fmt.Sprintf("%s is saved as the number %s. To keep it as text, write %s.", text, ValueText(v), strconv.Quote(text)))
 		}
 	}
 	return warnings

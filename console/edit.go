@@ -19,17 +19,17 @@ import (
 // formPage is the page that creates or edits an experiment, with validation errors or a preview.
 type formPage struct {
 	draft
-	formErrors
+	Errors
 
 	Was     *client.Experiment // the experiment being edited, or nil for a new experiment
-	Places  []option           // the existing layers to choose from
+	Places  []Option           // the existing layers to choose from
 	Types   []string           // the known unit types
 	Domains []string           // all domains except "everyone"
 	Bias    string             // the API's refusal for bias, which the user can override
 	Notice  string             // describes an automatic change to the form
-	Preview *preview
+	Preview *Preview
 	Others  []string // experiments that can be prerequisites
-	Choices formChoices
+	Choices Choices
 
 	shared []experiment.SharedMetric
 }
@@ -43,67 +43,67 @@ func (p *formPage) Settled(key string) bool {
 }
 
 // ManyPlaces reports whether the list of layers may be truncated, in which case the user types the layer's key.
-func (p *formPage) ManyPlaces() bool { return len(p.Places) == maxOptions }
+func (p *formPage) ManyPlaces() bool { return len(p.Places) == MaxOptions }
 
 // WeightShare returns the percentage of new units that treatment i gets, or a dash while a weight is invalid.
 func (p *formPage) WeightShare(i int) string {
-	errs, weights, total := problems{}, make([]int64, len(p.Treatments)), 0.0
+	errs, weights, total := Problems{}, make([]int64, len(p.Treatments)), 0.0
 	for j, t := range p.Treatments {
-		weights[j] = errs.parseInt("weight", t.Weight)
+		weights[j] = errs.ParseInt("weight", t.Weight)
 		total += float64(weights[j])
 	}
 	if len(errs) > 0 || total == 0 || slices.Min(weights) < 0 {
 		return "–"
 	}
-	return percent(float64(weights[i]) / total)
+	return Percent(float64(weights[i]) / total)
 }
 
-func serveNewExperiment(v *visit) error {
-	ctx, cancel := v.pageContext()
+func serveNewExperiment(v *Visit) error {
+	ctx, cancel := v.PageContext()
 	defer cancel()
-	s, err := loadCatalog(ctx, v)
+	s, err := LoadCatalog(ctx, v)
 	if err != nil {
 		return err
 	}
-	d, notice := newDraft(s.shared...), ""
-	if len(s.layers) > 0 && !slices.ContainsFunc(s.layers, func(l client.Layer) bool { return l.UnitType == d.UnitType }) {
-		d.UnitType = s.layers[0].UnitType
+	d, notice := newDraft(s.Shared...), ""
+	if len(s.Layers) > 0 && !slices.ContainsFunc(s.Layers, func(l client.Layer) bool { return l.UnitType == d.UnitType }) {
+		d.UnitType = s.Layers[0].UnitType
 	}
-	if key := v.r.FormValue("copy"); key != "" {
-		e, err := v.api.Experiment(ctx, key)
+	if key := v.Request.FormValue("copy"); key != "" {
+		e, err := v.API.Experiment(ctx, key)
 		if err != nil {
 			return err
 		}
-		d, notice = copyOf(e, v.zone, s), "This is a copy of "+e.Title()+", without its dates, units and results. The copy is not saved yet."
+		d, notice = copyOf(e, v.Zone, s), "This is a copy of "+e.Title()+", without its dates, units and results. The copy is not saved yet."
 	}
-	if key := v.r.URL.Query().Get("flag"); key != "" {
-		f, err := v.api.Flags().Get(ctx, key)
+	if key := v.Request.URL.Query().Get("flag"); key != "" {
+		f, err := v.API.Flags().Get(ctx, key)
 		if err != nil {
 			return err
 		}
 		notice = d.prefillFromFlag(f)
 	}
-	if owners := v.owners(); len(owners) > 0 && !v.mayChange(d.Owner) {
+	if owners := v.Owners(); len(owners) > 0 && !v.MayChange(d.Owner) {
 		d.Owner = owners[0]
 	}
-	d.addDefaults(s.shared)
+	d.addDefaults(s.Shared)
 	p := newFormPage(d, nil, s)
 	p.Notice = notice
 	return showExperimentForm(v, p)
 }
 
-func editExperiment(v *visit) error {
-	ctx, cancel := v.pageContext()
+func editExperiment(v *Visit) error {
+	ctx, cancel := v.PageContext()
 	defer cancel()
-	e, err := v.api.Experiment(ctx, v.r.PathValue("key"))
+	e, err := v.API.Experiment(ctx, v.Request.PathValue("key"))
 	if err != nil {
 		return err
 	}
-	s, err := loadCatalog(ctx, v)
+	s, err := LoadCatalog(ctx, v)
 	if err != nil {
 		return err
 	}
-	d := draftOf(e, v.zone)
+	d := draftOf(e, v.Zone)
 	if d.More, err = manifest.Rest(e.Definition, formFields()...); err != nil {
 		return err
 	}
@@ -111,25 +111,25 @@ func editExperiment(v *visit) error {
 }
 
 // newFormPage returns the form for d, with the choices that s offers. The experiment stored is nil if d is new.
-func newFormPage(d draft, stored *client.Experiment, s catalog) *formPage {
-	p := &formPage{draft: d, Was: stored, formErrors: newFormErrors(), Choices: s.choices, shared: s.shared}
+func newFormPage(d draft, stored *client.Experiment, s Catalog) *formPage {
+	p := &formPage{draft: d, Was: stored, Errors: NewErrors(), Choices: s.Choices, shared: s.Shared}
 	inLayer := map[string][]client.Experiment{}
-	for _, e := range s.experiments {
+	for _, e := range s.Experiments {
 		inLayer[e.Layer] = append(inLayer[e.Layer], e)
 		canBePrerequisite := e.Key != d.Key && e.State != experiment.StateArchived && (stored == nil || e.Layer != stored.Layer)
-		if canBePrerequisite && len(p.Others) < maxOptions {
+		if canBePrerequisite && len(p.Others) < MaxOptions {
 			p.Others = append(p.Others, e.Key)
 		}
 	}
-	for _, l := range s.layers {
+	for _, l := range s.Layers {
 		if !slices.Contains(p.Types, l.UnitType) {
 			p.Types = append(p.Types, l.UnitType)
 		}
-		if free := shareOf(freeSlots(l.Key, d.Key, inLayer[l.Key])); len(p.Places) < maxOptions {
-			p.Places = append(p.Places, option{Key: l.Key, Text: fmt.Sprintf("%s (%s, %s free)", l.Key, words.Plural(l.UnitType), percent(free))})
+		if free := ShareOf(FreeSlots(l.Key, d.Key, inLayer[l.Key])); len(p.Places) < MaxOptions {
+			p.Places = append(p.Places, Option{Key: l.Key, Text: fmt.Sprintf("%s (%s, %s free)", l.Key, words.Plural(l.UnitType), Percent(free))})
 		}
 	}
-	for _, domain := range s.domains {
+	for _, domain := range s.Domains {
 		if domain.Key != experiment.EveryoneDomain {
 			p.Domains = append(p.Domains, domain.Key)
 		}
@@ -137,23 +137,23 @@ func newFormPage(d draft, stored *client.Experiment, s catalog) *formPage {
 	return p
 }
 
-func showExperimentForm(v *visit, p *formPage) error {
-	title, status := "New experiment", p.status()
+func showExperimentForm(v *Visit, p *formPage) error {
+	title, status := "New experiment", p.Status()
 	if p.Was != nil {
 		title = "Edit " + p.Was.Title()
 	}
 	if p.Bias != "" {
 		status = http.StatusUnprocessableEntity
 	}
-	return v.show(status, "edit", title, p)
+	return v.Show(status, "edit", title, p)
 }
 
-func createExperiment(v *visit) error { return submitExperiment(v, nil) }
+func createExperiment(v *Visit) error { return submitExperiment(v, nil) }
 
-func updateExperiment(v *visit) error {
-	ctx, cancel := v.pageContext()
+func updateExperiment(v *Visit) error {
+	ctx, cancel := v.PageContext()
 	defer cancel()
-	e, err := v.api.Experiment(ctx, v.r.PathValue("key"))
+	e, err := v.API.Experiment(ctx, v.Request.PathValue("key"))
 	if err != nil {
 		return err
 	}
@@ -162,27 +162,27 @@ func updateExperiment(v *visit) error {
 
 // submitExperiment handles a submitted experiment form. It saves the form, or renders it again with a preview or with
 // errors. The experiment stored is nil if the form creates a new experiment.
-func submitExperiment(v *visit, stored *client.Experiment) error {
-	ctx, cancel := v.pageContext()
+func submitExperiment(v *Visit, stored *client.Experiment) error {
+	ctx, cancel := v.PageContext()
 	defer cancel()
-	d := readDraft(v.r.PostForm)
+	d := readDraft(v.Request.PostForm)
 	if stored != nil {
 		d.Key, d.Layer = stored.Key, stored.Layer
 	}
-	s, err := loadCatalog(ctx, v)
+	s, err := LoadCatalog(ctx, v)
 	if err != nil {
 		return err
 	}
 	p := newFormPage(d, stored, s)
-	p.Eligible = p.Choices.extendRule(v, &p.formErrors, "eligible")
-	switch button := v.r.PostFormValue("do"); {
-	case p.hasErrors(), pressedBuilderButton(v), p.handleSharedMetricButton(button, v.posted("shared")):
+	p.Eligible = p.Choices.ExtendRule(v, &p.Errors, "eligible")
+	switch button := v.Request.PostFormValue("do"); {
+	case p.HasErrors(), PressedBuilderButton(v), p.handleSharedMetricButton(button, v.Posted("shared")):
 	case p.handleRowButton(button):
 		p.Focus = p.addedInput(button)
 	case button == "cross":
 		p.crossFactors()
 	case button == "propose":
-		if err = p.proposeSampleSize(ctx, v); !p.hasErrors() {
+		if err = p.proposeSampleSize(ctx, v); !p.HasErrors() {
 			p.Focus = "planned_units"
 		}
 	default:
@@ -191,7 +191,7 @@ func submitExperiment(v *visit, stored *client.Experiment) error {
 		}
 		var done string
 		if done, err = p.saveOrPreview(ctx, v, s, button); done != "" {
-			return v.redirect(done)
+			return v.Redirect(done)
 		}
 	}
 	if err != nil {
@@ -203,17 +203,17 @@ func submitExperiment(v *visit, stored *client.Experiment) error {
 // saveOrPreview saves the form if the user has confirmed its preview, and returns the redirect target. Otherwise, it returns ""
 // and leaves the problems or the preview in p. The button is "save", "insist" (save and accept the bias) or "rerun"
 // (save and start a new run). Any other button requests a preview.
-func (p *formPage) saveOrPreview(ctx context.Context, v *visit, s catalog, button string) (next string, err error) {
+func (p *formPage) saveOrPreview(ctx context.Context, v *Visit, s Catalog, button string) (next string, err error) {
 	def, layer := p.buildDefinition(v, s)
-	if p.hasErrors() {
+	if p.HasErrors() {
 		return "", nil
 	}
 	if err := p.addPreview(ctx, v, def, layer, s); err != nil || p.Preview == nil {
 		return "", err
 	}
 	reruns := button == "rerun" && p.Ran()
-	pressedSave := !p.hasErrors() && (button == "save" && p.Bias == "" || button == "insist" || reruns)
-	if !v.confirmPreview(pressedSave, def.WithNewest(p.shared), layer, p.Preview.Impact) {
+	pressedSave := !p.HasErrors() && (button == "save" && p.Bias == "" || button == "insist" || reruns)
+	if !v.ConfirmPreview(pressedSave, def.WithNewest(p.shared), layer, p.Preview.Impact) {
 		return "", nil
 	}
 	p.Preview, p.Bias = nil, ""
@@ -230,15 +230,15 @@ func (p *formPage) saveOrPreview(ctx context.Context, v *visit, s catalog, butto
 		note := experiment.Note{Reason: p.Reason, AcceptBias: p.Was != nil && (p.AcceptBias || button == "insist")}
 		e, err = p.save(experiment.WithNote(ctx, note), v, def, layer, s)
 	}
-	if err = p.addRefusal(err); err != nil || p.hasErrors() || p.Bias != "" {
+	if err = p.addRefusal(err); err != nil || p.HasErrors() || p.Bias != "" {
 		return "", err
 	}
 	return finishSaving(ctx, v, e, done), nil
 }
 
 // finishSaving positions an experiment that was added on a flag's page, and returns the redirect target.
-func finishSaving(ctx context.Context, v *visit, e client.Experiment, done string) string {
-	if flag := v.r.URL.Query().Get("flag"); flag != "" && !placeOnFlag(ctx, v, flag, e) {
+func finishSaving(ctx context.Context, v *Visit, e client.Experiment, done string) string {
+	if flag := v.Request.URL.Query().Get("flag"); flag != "" && !placeOnFlag(ctx, v, flag, e) {
 		return Root + "flags/" + url.PathEscape(flag) + "?done=unplaced"
 	}
 	return Root + "experiments/" + url.PathEscape(e.Key) + "?done=" + done
@@ -263,11 +263,11 @@ func (p *formPage) crossFactors() {
 // crossFactorsIfNeeded calls crossFactors if the user entered factors without editing the treatments, or has added a
 // factor since. It reports whether it replaced the treatments, in which case it also sets p.Notice.
 func (p *formPage) crossFactorsIfNeeded() bool {
-	factors, complete := p.parseFactors(problems{}), true
+	factors, complete := p.parseFactors(Problems{}), true
 	if _, err := experiment.Cross(factors); len(factors) == 0 || p.Ran() || err != nil {
 		return false
 	}
-	for _, t := range p.parseTreatments(problems{}) {
+	for _, t := range p.parseTreatments(Problems{}) {
 		for name, value := range t.Values {
 			if !slices.ContainsFunc(factors, func(f experiment.Factor) bool { return f.Name == name && slices.Contains(f.Levels, value) }) {
 				return false // crossing would discard this value
@@ -285,35 +285,35 @@ func (p *formPage) crossFactorsIfNeeded() bool {
 
 // buildDefinition converts the form to a definition and records validation errors in p. It also returns the
 // experiment's dedicated layer, if the form selects no existing layer.
-func (p *formPage) buildDefinition(v *visit, s catalog) (experiment.Definition, *client.Layer) {
+func (p *formPage) buildDefinition(v *Visit, s Catalog) (experiment.Definition, *client.Layer) {
 	var base experiment.Definition
 	if p.Was != nil {
 		base = p.Was.Definition
 	}
-	def, errs := p.definition(base, v.zone)
+	def, errs := p.definition(base, v.Zone)
 	p.Problems = errs
-	if owners := v.owners(); len(owners) > 0 && !v.mayChange(def.Owner) {
+	if owners := v.Owners(); len(owners) > 0 && !v.MayChange(def.Owner) {
 		errs["owner"] = "You can create and edit only experiments owned by " + strings.Join(owners, " and ") + "."
 	}
-	if p.Was == nil && slices.ContainsFunc(s.experiments, func(e client.Experiment) bool { return e.Key == def.Key }) {
+	if p.Was == nil && slices.ContainsFunc(s.Experiments, func(e client.Experiment) bool { return e.Key == def.Key }) {
 		errs["key"] = fmt.Sprintf("An experiment with the key %s already exists. Enter another name or another key.", def.Key)
 	}
 	var layer *client.Layer
 	if p.Layer == "" {
-		l := dedicatedLayer(client.Layer{Key: cmp.Or(def.Key, "new"), UnitType: keyFrom(p.UnitType), Domain: p.Domain}, s)
+		l := dedicatedLayer(client.Layer{Key: cmp.Or(def.Key, "new"), UnitType: KeyFrom(p.UnitType), Domain: p.Domain}, s)
 		if layer, def.Layer = &l, l.Key; l.UnitType == "" {
 			errs["unit_type"] = "Enter the unit type, such as user."
 		}
 	}
-	p.allocateSlots(&def, base.Slots, freeSlots(def.Layer, def.Key, s.experiments))
+	p.allocateSlots(&def, base.Slots, FreeSlots(def.Layer, def.Key, s.Experiments))
 	if strings.TrimSpace(p.More) != "" {
 		more, err := manifest.Extend(def, p.More)
 		if lineProblem, ok := errors.AsType[manifest.Problem](err); ok {
-			errs["more"] = formatLineError(lineProblem.Line, lineProblem.Field, lineProblem.Reason)
+			errs["more"] = FormatLineError(lineProblem.Line, lineProblem.Field, lineProblem.Reason)
 		} else if invalid, ok := errors.AsType[*experiment.InvalidError](err); ok { // a form input is invalid, possibly only in combination with the YAML
 			p.addFieldError(invalid.Field, invalid.Reason)
 		} else if err != nil {
-			errs["more"] = sentence(err.Error())
+			errs["more"] = Sentence(err.Error())
 		} else {
 			def = more
 		}
@@ -321,31 +321,31 @@ func (p *formPage) buildDefinition(v *visit, s catalog) (experiment.Definition, 
 	for _, m := range def.Mistakes() {
 		p.addFieldError(m.Field, m.Reason)
 	}
-	if p.hasErrors() && def.Eligible != "" && def.Eligible != base.Eligible { // without other errors, the API validates the rule
-		if _, err := compileRule(def.Eligible); err != nil {
+	if p.HasErrors() && def.Eligible != "" && def.Eligible != base.Eligible { // without other errors, the API validates the rule
+		if _, err := CompileRule(def.Eligible); err != nil {
 			p.addFieldError("eligible", err.Error())
 		}
 	}
 	return def, layer
 }
 
-// allocateSlots gives def the slots for the traffic share in the form. It prefers owned, the experiment's current slots, to
+// AllocateSlots gives def the slots for the traffic share in the form. It prefers owned, the experiment's current slots, to
 // free, the slots that no other experiment in the layer has. It records an invalid share or ramp step in p.Problems.
 func (p *formPage) allocateSlots(def *experiment.Definition, owned, free []experiment.SlotRange) {
 	errs := p.Problems
-	want := slotsOf(errs.parseNumber("slots", p.Share))
+	want := SlotsOf(errs.ParseNumber("slots", p.Share))
 	tooSmall := want < 1 && p.Was == nil && p.Share != "0" // a new experiment gets no slots only with an explicit 0
 	switch {
 	case errs["slots"] != "":
 	case tooSmall || want < 0 || want > experiment.SlotCount:
 		errs["slots"] = "Must be between 0.01 and 100."
-	case want > slotsIn(free) && want != slotsIn(owned):
-		errs["slots"] = fmt.Sprintf("Only %s of this layer is free. Other experiments use the rest.", percent(shareOf(free)))
+	case want > SlotsIn(free) && want != SlotsIn(owned):
+		errs["slots"] = fmt.Sprintf("Only %s of this layer is free. Other experiments use the rest.", Percent(ShareOf(free)))
 	default:
-		def.Slots = allocateSlots(owned, free, want)
+		def.Slots = AllocateSlots(owned, free, want)
 		for i, step := range def.Ramp {
 			if step.Slots < 1 || step.Slots > want { // report it here in percent, as the form shows it
-				errs[fmt.Sprintf("ramp[%d].slots", i)] = fmt.Sprintf("Must be between 0.01 and %s, the experiment's traffic share.", shareText(want))
+				errs[fmt.Sprintf("ramp[%d].slots", i)] = fmt.Sprintf("Must be between 0.01 and %s, the experiment's traffic share.", ShareText(want))
 			}
 		}
 	}
@@ -353,49 +353,49 @@ func (p *formPage) allocateSlots(def *experiment.Definition, owned, free []exper
 
 // dedicatedLayer returns a layer for an experiment that shares no layer. It reuses a matching unused layer, such as one
 // from an earlier attempt, or else returns a new layer with a free key.
-func dedicatedLayer(want client.Layer, s catalog) client.Layer {
+func dedicatedLayer(want client.Layer, s Catalog) client.Layer {
 	key := want.Key
 	for n := 2; ; n++ {
-		l := s.layer(want.Key)
+		l := s.Layer(want.Key)
 		if l.Key == "" {
 			return want
 		}
-		used := slices.ContainsFunc(s.experiments, func(e client.Experiment) bool { return e.Layer == l.Key })
+		used := slices.ContainsFunc(s.Experiments, func(e client.Experiment) bool { return e.Layer == l.Key })
 		if !used && l.UnitType == want.UnitType && l.Domain == want.Domain {
 			return l
 		}
-		want.Key = fmt.Sprintf("%.*s_%d", maxKeyLength, key, n)
+		want.Key = fmt.Sprintf("%.*s_%d", MaxKeyLength, key, n)
 	}
 }
 
 // save creates or updates the experiment, or does a dry run if ctx requests one. If layer is not nil, save also creates
 // that dedicated layer.
-func (p *formPage) save(ctx context.Context, v *visit, def experiment.Definition, layer *client.Layer, s catalog) (client.Experiment, error) {
+func (p *formPage) save(ctx context.Context, v *Visit, def experiment.Definition, layer *client.Layer, s Catalog) (client.Experiment, error) {
 	dry := experiment.NoteOf(ctx).DryRun
 	switch {
 	case p.Was != nil:
-		return v.api.ReviseExperiment(ctx, def, p.Version)
+		return v.API.ReviseExperiment(ctx, def, p.Version)
 	case layer == nil:
 	case !dry:
-		if _, err := v.api.Targets().CreateLayer(ctx, experiment.Layer{Key: layer.Key, UnitType: layer.UnitType, Domain: layer.Domain}); err != nil {
+		if _, err := v.API.Targets().CreateLayer(ctx, experiment.Layer{Key: layer.Key, UnitType: layer.UnitType, Domain: layer.Domain}); err != nil {
 			return client.Experiment{}, err
 		}
 	case layer.CreatedAt.IsZero():
 		// Layers cannot be deleted, so a dry run creates none. It uses an existing layer of the same unit type instead,
 		// without taking any slots.
 		substitute := def
-		i := slices.IndexFunc(s.layers, func(l client.Layer) bool { return l.UnitType == layer.UnitType && !s.hasPrerequisiteOf(def, l.Key) })
+		i := slices.IndexFunc(s.Layers, func(l client.Layer) bool { return l.UnitType == layer.UnitType && !s.HasPrerequisiteOf(def, l.Key) })
 		if i < 0 { // the prerequisites are validated on saving
 			substitute.Requires = nil
-			i = slices.IndexFunc(s.layers, func(l client.Layer) bool { return l.UnitType == layer.UnitType })
+			i = slices.IndexFunc(s.Layers, func(l client.Layer) bool { return l.UnitType == layer.UnitType })
 		}
 		if i < 0 {
 			return client.Experiment{Definition: def}, nil
 		}
-		substitute.Layer, substitute.Slots, substitute.Ramp = s.layers[i].Key, []experiment.SlotRange{}, nil
-		e, err := v.api.CreateExperiment(ctx, substitute)
+		substitute.Layer, substitute.Slots, substitute.Ramp = s.Layers[i].Key, []experiment.SlotRange{}, nil
+		e, err := v.API.CreateExperiment(ctx, substitute)
 		e.Definition, e.Warnings = def, nil // the warnings would refer to the substitute layer
 		return e, err
 	}
-	return v.api.CreateExperiment(ctx, def)
+	return v.API.CreateExperiment(ctx, def)
 }

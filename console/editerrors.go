@@ -12,16 +12,16 @@ import (
 // addRefusal shows in the form why the API rejected a change. A change that would bias the results goes to p.Bias, so that the
 // user can confirm it. addRefusal returns any error that the user cannot fix.
 func (p *formPage) addRefusal(err error) error {
-	problem, ok := asFixableProblem(err)
+	problem, ok := AsFixableProblem(err)
 	switch {
 	case !ok:
 		return err
 	case problem.Type == client.ProblemBias:
 		p.Bias = describeBias(problem)
 	case problem.Field == "" || problem.Type == client.ProblemStaleETag:
-		p.General = append(p.General, problemText(problem))
+		p.General = append(p.General, ProblemText(problem))
 	case problem.Field == "significance_level" && p.Was != nil: // The API names a fraction, but the form takes a percentage.
-		p.addFieldError(problem.Field, strings.Replace(problem.Detail, fmt.Sprintf("is %g ", p.Was.Alpha()), "is "+percent(p.Was.Alpha())+" ", 1))
+		p.addFieldError(problem.Field, strings.Replace(problem.Detail, fmt.Sprintf("is %g ", p.Was.Alpha()), "is "+Percent(p.Was.Alpha())+" ", 1))
 	default:
 		p.addFieldError(problem.Field, problem.Detail)
 	}
@@ -29,14 +29,14 @@ func (p *formPage) addRefusal(err error) error {
 }
 
 func describeBias(problem *client.Problem) string {
-	return sentence(strings.TrimSuffix(problem.Detail, ". To make the change anyway, set accept_bias=1"))
+	return Sentence(strings.TrimSuffix(problem.Detail, ". To make the change anyway, set accept_bias=1"))
 }
 
 // addFieldError shows a message at the input where the user can fix the field. For a field that is set in the YAML text box
 // (p.More, the input "more"), the message includes the line number.
 func (p *formPage) addFieldError(field, message string) {
 	if line := manifest.LineOf(p.More, field); line > 0 && p.Problems["more"] == "" {
-		p.Problems["more"] = formatLineError(line, field, message)
+		p.Problems["more"] = FormatLineError(line, field, message)
 		return
 	}
 	name := strings.TrimSuffix(field, "key") + "name"
@@ -48,9 +48,9 @@ func (p *formPage) addFieldError(field, message string) {
 		if p.Ran() {
 			remedy = "Set"
 		}
-		p.addError(p.inputNames(), "factors", "Each treatment must be one combination of levels. "+remedy+" a level of every factor in each treatment's parameters")
+		p.AddError(p.inputNames(), "factors", "Each treatment must be one combination of levels. "+remedy+" a level of every factor in each treatment's parameters")
 	default:
-		p.addError(p.inputNames(), field, message)
+		p.AddError(p.inputNames(), field, message)
 	}
 }
 
@@ -72,7 +72,7 @@ func (p *formPage) inputNames() []string {
 	names = append(names, "start", "end", "max_units", "ramp")
 	list("ramp", len(p.Ramp), "at", "slots")
 	names = append(names, "metrics")
-	list("metrics", len(p.Metrics), metricFields()...)
+	list("metrics", len(p.Metrics), Fields()...)
 	return append(names, "rate", "lift", "planned_units", "fixed_horizon", "follow_up_hours", "expected_units", "significance_level", "more", "reason")
 }
 

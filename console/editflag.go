@@ -19,7 +19,7 @@ func (d *draft) prefillFromFlag(f experiment.FlagStatus) string {
 		tested = experiment.BoolValue(!on)
 	}
 	for i, value := range []experiment.Value{f.Default, tested} {
-		d.Treatments[i].Values = valuesText(map[string]experiment.Value{f.Key: value})
+		d.Treatments[i].Values = ValuesText(map[string]experiment.Value{f.Key: value})
 	}
 	return fmt.Sprintf("This experiment runs on the flag %s. Check the flag's value under the parameters of each treatment. "+
 		"The experiment is placed below the flag's leading exclusions, so excluded units are not enrolled.", f.Key)
@@ -27,8 +27,8 @@ func (d *draft) prefillFromFlag(f experiment.FlagStatus) string {
 
 // placeOnFlag positions the new experiment e below the leading exclusions of a flag. It returns false if the user has to do that,
 // because the API refuses the change or the change would discard a proposal.
-func placeOnFlag(ctx context.Context, v *visit, key string, e client.Experiment) bool {
-	f, err := v.api.Flags().Get(ctx, key)
+func placeOnFlag(ctx context.Context, v *Visit, key string, e client.Experiment) bool {
+	f, err := v.API.Flags().Get(ctx, key)
 	if err != nil {
 		return false
 	}
@@ -39,6 +39,6 @@ func placeOnFlag(ctx context.Context, v *visit, key string, e client.Experiment)
 	if f.Proposal != nil {
 		return false
 	}
-	stored, err := v.api.Flags().Put(experiment.WithNote(ctx, experiment.Note{Reason: "added the experiment " + e.Key}), placed, f.Version)
+	stored, err := v.API.Flags().Put(experiment.WithNote(ctx, experiment.Note{Reason: "added the experiment " + e.Key}), placed, f.Version)
 	return err == nil && stored.Proposal == nil
 }

@@ -12,22 +12,24 @@ import (
 	"github.com/xpd-platform/xpd/client"
 )
 
-// formErrors holds the validation errors of a form.
-type formErrors struct {
-	Problems problems // error messages by input name
+// Errors holds the validation errors of a form.
+type Errors struct {
+	Problems Problems // error messages by input name
 	General  []string // errors that belong to no field
 	Focus    string   // the input that a button has just added or changed, to which the browser scrolls
 }
 
-func newFormErrors() formErrors { return formErrors{Problems: problems{}} }
+// NewErrors returns the errors of a form that has not been validated yet.
+func NewErrors() Errors { return Errors{Problems: Problems{}} }
 
-func (m *formErrors) hasErrors() bool { return len(m.Problems)+len(m.General) > 0 }
+// HasErrors reports whether the form has any error.
+func (m *Errors) HasErrors() bool { return len(m.Problems)+len(m.General) > 0 }
 
 // Wrong returns the names of the fields that have errors.
-func (m *formErrors) Wrong() []string { return slices.Sorted(maps.Keys(m.Problems)) }
+func (m *Errors) Wrong() []string { return slices.Sorted(maps.Keys(m.Problems)) }
 
 // Where returns a field's label for the error summary, such as "Treatment 2, weight".
-func (*formErrors) Where(field string) string {
+func (*Errors) Where(field string) string {
 	parts := strings.Split(field, "].")
 	last := len(parts) - 1
 	rows := map[string]string{"ramp": "ramp step", "requires": "prerequisite", "schedule": "step"}
@@ -38,22 +40,22 @@ func (*formErrors) Where(field string) string {
 	}
 	known := map[string]string{"slots": "traffic share", "eligible": "targeting rule", "more": "additional fields", "at": "start", "values": "parameters"}
 	parts[last] = strings.NewReplacer("_", " ", ".", " ").Replace(cmp.Or(known[parts[last]], parts[last]))
-	return sentenceCase(strings.Join(parts, ", "))
+	return SentenceCase(strings.Join(parts, ", "))
 }
 
-// input is a form input with its label and its error.
-type input struct {
+// Input is a form input with its label and its error.
+type Input struct {
 	Name, Label, Value, Hint, Problem, Type string
 
 	List        string   // the ID of the datalist with suggestions, if any
-	Options     []option // the choices, if the input is a selection
+	Options     []Option // the choices, if the input is a selection
 	IsFlagValue bool     // the script replaces the input when the user selects another type of flag
-	form        *formErrors
+	form        *Errors
 }
 
 // Input returns the template data for one form input.
-func (m *formErrors) Input(name, label, value, hint string) input {
-	in := input{Name: name, Label: label, Value: value, Hint: hint, Problem: m.Problems[name], Type: "text", form: m}
+func (m *Errors) Input(name, label, value, hint string) Input {
+	in := Input{Name: name, Label: label, Value: value, Hint: hint, Problem: m.Problems[name], Type: "text", form: m}
 	if name == "start" || name == "end" || strings.HasSuffix(name, "].at") {
 		in.Type = "datetime-local"
 	}
@@ -61,110 +63,110 @@ func (m *formErrors) Input(name, label, value, hint string) input {
 }
 
 // Suggesting returns the input with the suggestions of the datalist that has the given ID.
-func (i input) Suggesting(list string) input {
+func (i Input) Suggesting(list string) Input {
 	i.List = list
 	return i
 }
 
 // Offering returns the input as a selection. A value that is not among the options is offered too, so that it is not lost.
-func (i input) Offering(options ...option) input {
-	if i.Options = options; i.Value != "" && !slices.ContainsFunc(options, func(o option) bool { return o.Key == i.Value }) {
-		i.Options = append(slices.Clip(options), option{i.Value, i.Value})
+func (i Input) Offering(options ...Option) Input {
+	if i.Options = options; i.Value != "" && !slices.ContainsFunc(options, func(o Option) bool { return o.Key == i.Value }) {
+		i.Options = append(slices.Clip(options), Option{i.Value, i.Value})
 	}
 	return i
 }
 
 // Focused reports whether the input has the focus when the page loads.
-func (i input) Focused() bool { return i.Name == i.form.Focus }
+func (i Input) Focused() bool { return i.Name == i.form.Focus }
 
 // Rows returns the height of a text area, in lines.
-func (i input) Rows() int { return min(20, max(2, 1+strings.Count(i.Value, "\n"))) }
+func (i Input) Rows() int { return min(20, max(2, 1+strings.Count(i.Value, "\n"))) }
 
 // HasProblems reports whether any field whose name starts with one of the given prefixes has an error.
-func (m *formErrors) HasProblems(fields ...string) bool {
+func (m *Errors) HasProblems(fields ...string) bool {
 	return slices.ContainsFunc(m.Wrong(), func(name string) bool {
 		return slices.ContainsFunc(fields, func(part string) bool { return strings.HasPrefix(name, part) })
 	})
 }
 
-// addError attaches a message to the input in names that matches the API field path, such as treatments[0].weight, or else
+// AddError attaches a message to the input in names that matches the API field path, such as treatments[0].weight, or else
 // to the input of the path's nearest parent. Without a match, the message becomes a general error. An input keeps its first error.
-func (m *formErrors) addError(names []string, field, message string) {
+func (m *Errors) AddError(names []string, field, message string) {
 	for path := field; path != ""; {
 		i := slices.IndexFunc(names, func(name string) bool { return name == path || strings.HasPrefix(name, path+".") })
 		if i >= 0 {
 			if m.Problems[names[i]] == "" {
-				m.Problems[names[i]] = sentence(message)
+				m.Problems[names[i]] = Sentence(message)
 			}
 			return
 		}
 		path = path[:max(0, strings.LastIndexAny(path, ".["))]
 	}
-	m.General = append(m.General, sentence(strings.TrimPrefix(field+": "+message, ": ")))
+	m.General = append(m.General, Sentence(strings.TrimPrefix(field+": "+message, ": ")))
 }
 
-// addAPIError records err if it is an API refusal that the user can fix in a form with the given inputs. It returns any
+// AddAPIError records err if it is an API refusal that the user can fix in a form with the given inputs. It returns any
 // other error.
-func (m *formErrors) addAPIError(err error, names ...string) error {
-	p, ok := asFixableProblem(err)
+func (m *Errors) AddAPIError(err error, names ...string) error {
+	p, ok := AsFixableProblem(err)
 	switch {
 	case !ok:
 		return err
 	case p.Type == client.ProblemStaleETag:
 		m.General = append(m.General, "Another user has made a change in the meantime, so nothing was saved. Reload the page and repeat your edit.")
 	case p.Type == client.ProblemLeased:
-		m.General = append(m.General, leasedText(p))
+		m.General = append(m.General, LeasedText(p))
 	default:
-		m.addError(names, p.Field, p.Detail)
+		m.AddError(names, p.Field, p.Detail)
 	}
 	return nil
 }
 
-// status returns the HTTP status for rendering the form.
-func (m *formErrors) status() int {
-	if m.hasErrors() {
+// Status returns the HTTP status for rendering the form.
+func (m *Errors) Status() int {
+	if m.HasErrors() {
 		return http.StatusUnprocessableEntity
 	}
 	return http.StatusOK
 }
 
-// asFixableProblem returns err as a Problem, and reports whether different input or a later retry can resolve it.
-func asFixableProblem(err error) (*client.Problem, bool) {
-	p, ok := asProblem(err)
+// AsFixableProblem returns err as a Problem, and reports whether different input or a later retry can resolve it.
+func AsFixableProblem(err error) (*client.Problem, bool) {
+	p, ok := AsProblem(err)
 	if ok && p.Type == client.ProblemLeased {
 		return p, true
 	}
-	return p, ok && !isChangeRequest(err) && p.Status < http.StatusInternalServerError && p.Status != http.StatusForbidden && p.Status != http.StatusUnauthorized
+	return p, ok && !IsChangeRequest(err) && p.Status < http.StatusInternalServerError && p.Status != http.StatusForbidden && p.Status != http.StatusUnauthorized
 }
 
-// keepIfUnchanged returns stored if typed differs from it only by a form's whitespace normalization, so that the
+// KeepIfUnchanged returns stored if typed differs from it only by a form's whitespace normalization, so that the
 // difference does not count as an edit.
-func keepIfUnchanged(typed, stored string) string {
-	if typed == normalizeInput(stored) {
+func KeepIfUnchanged(typed, stored string) string {
+	if typed == NormalizeInput(stored) {
 		return stored
 	}
 	return typed
 }
 
-// maxOptions limits the length of a selection list. Values that are not listed can be typed.
-const maxOptions = 200
+// MaxOptions limits the length of a selection list. Values that are not listed can be typed.
+const MaxOptions = 200
 
-// formatLineError formats an error at a line of a YAML text.
-func formatLineError(line int, field, reason string) string {
-	return sentence(fmt.Sprintf("line %d: %s", line, strings.TrimPrefix(field+": "+reason, ": ")))
+// FormatLineError formats an error at a line of a YAML text.
+func FormatLineError(line int, field, reason string) string {
+	return Sentence(fmt.Sprintf("line %d: %s", line, strings.TrimPrefix(field+": "+reason, ": ")))
 }
 
-// option is an entry of a selection list.
-type option struct{ Key, Text string }
+// Option is an entry of a selection list.
+type Option struct{ Key, Text string }
 
-// field is an input of a simple form, with its error.
-type field struct{ Name, Label, Value, Type, Hint, Problem string }
+// Field is an input of a simple form, with its error.
+type Field struct{ Name, Label, Value, Type, Hint, Problem string }
 
-// addUnitAPIError records a fixable API refusal in a form that has the inputs type and id in addition to names. It returns any
+// AddUnitAPIError records a fixable API refusal in a form that has the inputs type and id in addition to names. It returns any
 // other error.
-func (m *formErrors) addUnitAPIError(err error, names ...string) error {
-	if problem, ok := asFixableProblem(err); ok {
+func (m *Errors) AddUnitAPIError(err error, names ...string) error {
+	if problem, ok := AsFixableProblem(err); ok {
 		problem.Field = strings.TrimPrefix(problem.Field, "unit.")
 	}
-	return m.addAPIError(err, append(names, "id", "type")...)
+	return m.AddAPIError(err, append(names, "id", "type")...)
 }

@@ -10,10 +10,10 @@ import (
 )
 
 // MetricForms returns the metrics of the form.
-func (p *formPage) MetricForms() []metricForm {
-	out := make([]metricForm, len(p.Metrics))
+func (p *formPage) MetricForms() []Inputs {
+	out := make([]Inputs, len(p.Metrics))
 	for i, m := range p.Metrics {
-		f := metricForm{metricDraft: m, formErrors: &p.formErrors, At: fmt.Sprintf("metrics[%d].", i)}
+		f := Inputs{Draft: m, Errors: &p.Errors, At: fmt.Sprintf("metrics[%d].", i)}
 		if m.Shared {
 			f.Is = p.resolveShared(m)
 			if newer, ok := f.Is.Newer(p.shared); ok {
@@ -27,7 +27,7 @@ func (p *formPage) MetricForms() []metricForm {
 }
 
 // resolveShared returns the definition that a shared metric in the form currently refers to.
-func (p *formPage) resolveShared(m metricDraft) experiment.Metric {
+func (p *formPage) resolveShared(m Draft) experiment.Metric {
 	var stored *experiment.Experiment
 	if p.Was != nil {
 		stored = &experiment.Experiment{Definition: p.Was.Definition}
@@ -46,7 +46,7 @@ func (p *formPage) resolveShared(m metricDraft) experiment.Metric {
 // Unused returns the shared metrics that the form does not include.
 func (p *formPage) Unused() []experiment.SharedMetric {
 	return slices.DeleteFunc(slices.Clone(p.shared), func(s experiment.SharedMetric) bool {
-		return slices.ContainsFunc(p.Metrics, func(m metricDraft) bool { return m.Shared && m.Key == s.Key })
+		return slices.ContainsFunc(p.Metrics, func(m Draft) bool { return m.Shared && m.Key == s.Key })
 	})
 }
 
@@ -59,11 +59,11 @@ func (p *formPage) handleSharedMetricButton(button, chosen string) bool {
 	case verb == "add-shared":
 		for _, s := range p.Unused() {
 			if s.Key == chosen {
-				p.Metrics = append(p.Metrics, metricDraftOf(s.Taken())) // Taken returns the experiment's copy of the shared metric
+				p.Metrics = append(p.Metrics, DraftOf(s.Taken())) // Taken returns the experiment's copy of the shared metric
 			}
 		}
 	case verb == "own-metric" && i >= 0 && i < len(p.Metrics):
-		own := metricDraftOf(p.resolveShared(p.Metrics[i]))
+		own := DraftOf(p.resolveShared(p.Metrics[i]))
 		own.Shared, own.Role, own.Margin = false, p.Metrics[i].Role, p.Metrics[i].Margin
 		p.Metrics[i] = own
 	default:
@@ -75,9 +75,9 @@ func (p *formPage) handleSharedMetricButton(button, chosen string) bool {
 // addDefaults adds the default shared metrics that a new experiment lacks.
 func (d *draft) addDefaults(shared []experiment.SharedMetric) {
 	for _, s := range shared {
-		has := func(m metricDraft) bool { return keyAndName{Key: m.Key, Name: m.Name}.normalized().Key == s.Key }
+		has := func(m Draft) bool { return KeyAndName{Key: m.Key, Name: m.Name}.Normalized().Key == s.Key }
 		if s.Default && !slices.ContainsFunc(d.Metrics, has) {
-			d.Metrics = append(d.Metrics, metricDraftOf(s.Taken()))
+			d.Metrics = append(d.Metrics, DraftOf(s.Taken()))
 		}
 	}
 }

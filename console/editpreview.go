@@ -15,17 +15,17 @@ import (
 
 // addPreview sets p.Preview from a dry run, or records why the API would refuse def. A change that needs the user to accept a bias
 // gets both p.Bias and a preview.
-func (p *formPage) addPreview(ctx context.Context, v *visit, def experiment.Definition, layer *client.Layer, s catalog) error {
+func (p *formPage) addPreview(ctx context.Context, v *Visit, def experiment.Definition, layer *client.Layer, s Catalog) error {
 	note := experiment.Note{Reason: p.Reason, AcceptBias: p.Was != nil && p.AcceptBias, DryRun: true, Impact: new(experiment.Impact)}
 	e, err := p.save(experiment.WithNote(ctx, note), v, def, layer, s)
-	if problem, ok := asProblem(err); ok && problem.Type == client.ProblemStaleETag && p.Was != nil {
+	if problem, ok := AsProblem(err); ok && problem.Type == client.ProblemStaleETag && p.Was != nil {
 		// Preview the form against the current version, so that the user's input is not lost.
 		p.Version = p.Was.Version
 		p.General = append(p.General, "Another user has changed the experiment in the meantime. Nothing was saved. "+
 			"Review the preview below, because saving this form may revert that user's changes.")
 		e, err = p.save(experiment.WithNote(ctx, note), v, def, layer, s)
 	}
-	if problem, ok := asProblem(err); ok && problem.Type == client.ProblemBias {
+	if problem, ok := AsProblem(err); ok && problem.Type == client.ProblemBias {
 		p.Bias, note.AcceptBias = describeBias(problem), true
 		e, err = p.save(experiment.WithNote(ctx, note), v, def, layer, s)
 	}
@@ -34,24 +34,24 @@ func (p *formPage) addPreview(ctx context.Context, v *visit, def experiment.Defi
 		return p.addRefusal(err)
 	}
 	if p.Preview = newPreview(ctx, v, p, def, e); p.Was == nil {
-		p.Preview.Text = enrollmentText(def, *cmp.Or(layer, new(s.layer(def.Layer))), s.domains, v)
+		p.Preview.Text = enrollmentText(def, *cmp.Or(layer, new(s.Layer(def.Layer))), s.Domains, v)
 	}
-	p.Preview.Impact = describeImpactIfRelevant(v, *note.Impact, false)
-	if p.Preview.Changes = p.Preview.Impact.correctEffects(p.Preview.Changes); p.Bias != "" { // The refusal already explains the effects.
-		p.Preview.Changes = withoutEffects(p.Preview.Changes)
+	p.Preview.Impact = DescribeImpactIfRelevant(v, *note.Impact, false)
+	if p.Preview.Changes = p.Preview.Impact.CorrectEffects(p.Preview.Changes); p.Bias != "" { // The refusal already explains the effects.
+		p.Preview.Changes = WithoutEffects(p.Preview.Changes)
 	}
 	return nil
 }
 
 // newPreview describes the effect of saving def. The experiment e is the API's response to the dry run.
-func newPreview(ctx context.Context, v *visit, p *formPage, def experiment.Definition, e client.Experiment) *preview {
+func newPreview(ctx context.Context, v *Visit, p *formPage, def experiment.Definition, e client.Experiment) *Preview {
 	stored := e.Definition // has the shared metrics filled in
 	if p.Was == nil {
 		stored = def.WithNewest(p.shared) // the dry run for a new layer does not return the real definition
 	}
-	out := &preview{
-		Changes: newChanges(e.Changes), Biased: len(experiment.Biased(e.Changes)) > 0,
-		Launch: loadLaunchSummary(ctx, v, stored), Warnings: append(p.rewrittenNumbers(), describePastRampSteps(def, p.Was, v.c.Now(), v.zone)...),
+	out := &Preview{
+		Changes: NewChanges(e.Changes), Biased: len(experiment.Biased(e.Changes)) > 0,
+		Launch: LoadSummary(ctx, v, stored), Warnings: append(p.rewrittenNumbers(), describePastRampSteps(def, p.Was, v.Server.Now(), v.Zone)...),
 	}
 	if p.Rate != "" && p.Lift != "" && def.PlannedUnits == 0 {
 		out.Warnings = append(out.Warnings, "No sample size is planned. To use the baseline rate and the effect that you entered, click “Calculate sample size”.")
@@ -61,14 +61,14 @@ func newPreview(ctx context.Context, v *visit, p *formPage, def experiment.Defin
 	}
 	for _, w := range e.Warnings {
 		shownWithChange := slices.ContainsFunc(e.Changes, func(c experiment.Change) bool { return c.Why != "" && strings.Contains(w, c.Why) })
-		if !shownWithChange && !isImpactWarning(w) && !slices.Contains(def.ValueWarnings(), w) { // the launch summary shows the value warnings
-			out.Warnings = append(out.Warnings, sentence(w))
+		if !shownWithChange && !IsImpactWarning(w) && !slices.Contains(def.ValueWarnings(), w) { // the launch summary shows the value warnings
+			out.Warnings = append(out.Warnings, Sentence(w))
 		}
 	}
 	var keys []string
 	for _, t := range def.Treatments {
 		if keys = append(keys, t.Key); len(t.Values) > 0 {
-			out.Values = append(out.Values, treatmentValues{Treatment: t.Title(), Values: jsonValues(t.Values)})
+			out.Values = append(out.Values, TreatmentValues{Treatment: t.Title(), Values: JSONValues(t.Values)})
 		}
 	}
 	switch {
@@ -86,29 +86,29 @@ func describePastRampSteps(def experiment.Definition, stored *client.Experiment,
 	for i, step := range def.Ramp {
 		isStored := stored != nil && slices.ContainsFunc(stored.Ramp, func(s experiment.RampStep) bool { return s.At.Equal(step.At) && s.Slots == step.Slots })
 		if !isStored && !step.At.After(now) {
-			warnings = append(warnings, fmt.Sprintf("Ramp step %d starts in the past, on %s, so the ramp does not wait for this step. Check the date.", i+1, dayAndTime(step.At, zone)))
+			warnings = append(warnings, fmt.Sprintf("Ramp step %d starts in the past, on %s, so the ramp does not wait for this step. Check the date.", i+1, DayAndTime(step.At, zone)))
 		}
 	}
 	return warnings
 }
 
 // enrollmentText describes which share of all units a draft will enroll, and how they are divided among treatments.
-func enrollmentText(def experiment.Definition, layer client.Layer, domains []experiment.Domain, v *visit) string {
+func enrollmentText(def experiment.Definition, layer client.Layer, domains []experiment.Domain, v *Visit) string {
 	weights := 0
 	for _, t := range def.Treatments {
 		weights += t.Weight
 	}
 	var shares []string
 	for _, t := range def.Treatments {
-		shares = append(shares, fmt.Sprintf("%s get %s", percent(float64(t.Weight)/float64(weights)), t.Title()))
+		shares = append(shares, fmt.Sprintf("%s get %s", Percent(float64(t.Weight)/float64(weights)), t.Title()))
 	}
-	traffic := trafficOf(layer, domains)
+	traffic := TrafficOf(layer, domains)
 	text := fmt.Sprintf("After the start, %s of all %s%s are enrolled%s. Of these, %s.",
-		traffic.At(def, v.c.Now()), words.Plural(layer.UnitType), describeAudience(def), describeSchedule(def, v.zone), strings.Join(shares, ", "))
+		traffic.At(def, v.Server.Now()), words.Plural(layer.UnitType), describeAudience(def), describeSchedule(def, v.Zone), strings.Join(shares, ", "))
 	if n := len(def.Ramp); n > 0 {
-		text += fmt.Sprintf(" The ramp starts on %s at %s", dayAndTime(def.Ramp[0].At, v.zone), traffic.Of(def.Ramp[0].Slots))
+		text += fmt.Sprintf(" The ramp starts on %s at %s", DayAndTime(def.Ramp[0].At, v.Zone), traffic.Of(def.Ramp[0].Slots))
 		if n > 1 {
-			text += fmt.Sprintf(" and reaches %s on %s", traffic.Of(def.Ramp[n-1].Slots), dayAndTime(def.Ramp[n-1].At, v.zone))
+			text += fmt.Sprintf(" and reaches %s on %s", traffic.Of(def.Ramp[n-1].Slots), DayAndTime(def.Ramp[n-1].At, v.Zone))
 		}
 		text += "."
 	}
@@ -134,10 +134,10 @@ func describeAudience(d experiment.Definition) string {
 func describeSchedule(d experiment.Definition, zone *time.Location) string {
 	text := ""
 	if d.Start != nil {
-		text += ", but not before " + dayAndTime(*d.Start, zone)
+		text += ", but not before " + DayAndTime(*d.Start, zone)
 	}
 	if d.End != nil {
-		text += ", until " + dayAndTime(*d.End, zone)
+		text += ", until " + DayAndTime(*d.End, zone)
 	}
 	if d.MaxUnits > 0 {
 		text += ", up to a limit of " + words.Count(d.MaxUnits)

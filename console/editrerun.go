@@ -12,34 +12,34 @@ import (
 // old definition. Units keep their treatments until the new run starts.
 //
 // If the change or the new run fails after the stop, saveAsNewRun adds the failure to p.General and returns a nil error.
-func (p *formPage) saveAsNewRun(ctx context.Context, v *visit, def experiment.Definition) (client.Experiment, error) {
+func (p *formPage) saveAsNewRun(ctx context.Context, v *Visit, def experiment.Definition) (client.Experiment, error) {
 	note := experiment.Note{Reason: p.Reason, AcceptBias: true, DryRun: true}
-	e, err := v.api.ReviseExperiment(experiment.WithNote(ctx, note), def, p.Version)
+	e, err := v.API.ReviseExperiment(experiment.WithNote(ctx, note), def, p.Version)
 	if err != nil {
 		return e, err
 	}
 	note.AcceptBias = false
-	if e, err = v.api.MoveExperiment(experiment.WithNote(ctx, note), def.Key, client.NewRun, p.Version); err != nil {
+	if e, err = v.API.MoveExperiment(experiment.WithNote(ctx, note), def.Key, client.NewRun, p.Version); err != nil {
 		return e, err
 	}
 	note.DryRun = false
 	ctx = experiment.WithNote(ctx, note)
 	if e = *p.Was; e.State.Live() {
-		if e, err = v.api.StopExperiment(ctx, def.Key, experiment.Outcome{Keep: true}, p.Version); err != nil {
+		if e, err = v.API.StopExperiment(ctx, def.Key, experiment.Outcome{Keep: true}, p.Version); err != nil {
 			return e, err
 		}
 	}
 	note.AcceptBias = true
-	if e, err = v.api.ReviseExperiment(experiment.WithNote(ctx, note), def, e.Version); err == nil {
-		e, err = v.api.MoveExperiment(ctx, def.Key, client.NewRun, e.Version)
+	if e, err = v.API.ReviseExperiment(experiment.WithNote(ctx, note), def, e.Version); err == nil {
+		e, err = v.API.MoveExperiment(ctx, def.Key, client.NewRun, e.Version)
 	}
 	if err != nil {
 		detail := err.Error()
-		if problem, ok := asProblem(err); ok {
-			detail = problemText(problem)
+		if problem, ok := AsProblem(err); ok {
+			detail = ProblemText(problem)
 		}
 		p.General = append(p.General,
-			fmt.Sprintf("The run was stopped, but the new run did not start: %s Open the experiment and click “Start new run”.", sentence(detail)))
+			fmt.Sprintf("The run was stopped, but the new run did not start: %s Open the experiment and click “Start new run”.", Sentence(detail)))
 	}
 	return e, nil
 }

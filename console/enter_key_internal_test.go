@@ -14,7 +14,7 @@ import (
 func TestTemplates_enterDecidesNothing(t *testing.T) {
 	t.Parallel()
 	checked := 0
-	for name, page := range parsePages(pageFiles, templateFuncs(newStaticAssets(staticFiles))) {
+	for name, page := range ParseTemplates(pageFiles, templateFuncs(NewStaticAssets(staticFiles))) {
 		if page.Lookup("main") == nil {
 			continue
 		}

@@ -17,19 +17,19 @@ import (
 // experimentPage shows one experiment: its setup, its results and its version history.
 type experimentPage struct { //nolint:recvcheck // templates receive it by value
 	client.Experiment
-	pending // why the results are not shown yet
+	Pending // why the results are not shown yet
 
 	Tab          string         // the current tab
 	Unit         string         // the unit type, such as "user"
 	Units        string         // the plural of Unit
 	Share        string         // the share of all units that the experiment enrolls
-	Traffic      traffic        // converts the layer's slots to shares of all units
-	Launch       *launchSummary // set in the setup tab, unless the approval section shows the same
+	Traffic      Traffic        // converts the layer's slots to shares of all units
+	Launch       *Summary       // set in the setup tab, unless the approval section shows the same
 	Beside       []string       // the keys of the other experiments that own slots in the layer
 	Arms         []treatmentRow // the treatments
 	Values       []string       // the names of the treatments' parameters
-	Steps        []stepLink     // the available state transitions
-	Result       *result
+	Steps        []StepLink     // the available state transitions
+	Result       *Result
 	VersionsLate bool          // Versions is slow to load, so the browser script fetches it after the page is shown
 	DateRange    dateRangeForm // set in the results tab
 	AtStop       *audienceView // in the setup tab, the definition at the stop, if it was edited since
@@ -39,7 +39,7 @@ type experimentPage struct { //nolint:recvcheck // templates receive it by value
 	ExampleCalls string            // example API requests for the application
 	Alone        bool              // for a share link: only the results, without links to other pages
 	Making       definitionNotices // notices about the schedule and the shared metrics
-	Rights       rightsPart        // the viewer's permissions, and the approvals
+	Rights       RightsPart        // the viewer's permissions, and the approvals
 }
 
 // Runs returns all run numbers, or nil if there is at most one run.
@@ -62,9 +62,9 @@ type treatmentRow struct {
 	Values []string // in the order of experimentPage.Values
 }
 
-func serveExperiment(v *visit) error {
-	if v.r.FormValue(partParam) == "versions" {
-		e, err := v.api.Experiment(v.ctx, v.r.PathValue("key"))
+func serveExperiment(v *Visit) error {
+	if v.Request.FormValue(PartParam) == "versions" {
+		e, err := v.API.Experiment(v.Ctx, v.Request.PathValue("key"))
 		if err != nil {
 			return err
 		}
@@ -72,22 +72,22 @@ func serveExperiment(v *visit) error {
 		if err != nil {
 			return err
 		}
-		return v.render(http.StatusOK, "experiment", "versions", "", experimentPage{Versions: versions})
+		return v.Render(http.StatusOK, "experiment", "versions", "", experimentPage{Versions: versions})
 	}
-	if q := v.r.URL.Query(); q.Has(partParam) || isResultFile(q.Get(downloadParam)) {
+	if q := v.Request.URL.Query(); q.Has(PartParam) || IsResultFile(q.Get(DownloadParam)) {
 		return serveResultPart(v)
 	}
 	page, err := loadExperimentPage(v)
 	if err != nil {
 		return err
 	}
-	return v.show(http.StatusOK, "experiment", page.Title(), page)
+	return v.Show(http.StatusOK, "experiment", page.Title(), page)
 }
 
-func loadExperimentPage(v *visit) (page experimentPage, err error) {
-	ctx, cancel := v.pageContext()
+func loadExperimentPage(v *Visit) (page experimentPage, err error) {
+	ctx, cancel := v.PageContext()
 	defer cancel()
-	e, err := v.api.Experiment(ctx, v.r.PathValue("key"))
+	e, err := v.API.Experiment(ctx, v.Request.PathValue("key"))
 	if err != nil {
 		return page, err
 	}
@@ -108,11 +108,11 @@ func loadExperimentPage(v *visit) (page experimentPage, err error) {
 		return page, err
 	}
 	if !page.Rights.Review.Waits {
-		page.Launch = loadLaunchSummary(ctx, v, e.Definition)
+		page.Launch = LoadSummary(ctx, v, e.Definition)
 	}
 	err = page.addDefinitionAtStop(ctx, v)
 	// Listing the versions can be slow, because the API may have to count units to detect a biasing edit.
-	page.VersionsLate = e.Run != nil && page.Versions == nil && v.timeBudget() == budgetWithScript
+	page.VersionsLate = e.Run != nil && page.Versions == nil && v.TimeBudget() == BudgetWithScript
 	if err == nil && page.Versions == nil && !page.VersionsLate {
 		page.Versions, err = loadVersions(v, e.Key, content.NamesOf(e.Definition))
 	}
@@ -120,14 +120,14 @@ func loadExperimentPage(v *visit) (page experimentPage, err error) {
 }
 
 // addSetup adds the traffic share, the other experiments of the layer, the treatments and the example requests.
-func (p *experimentPage) addSetup(ctx context.Context, v *visit) error {
-	layer, domains, err := layerAndDomains(ctx, v, p.Layer)
+func (p *experimentPage) addSetup(ctx context.Context, v *Visit) error {
+	layer, domains, err := LayerAndDomains(ctx, v, p.Layer)
 	if err != nil {
 		return err
 	}
-	p.Unit, p.Traffic = layer.UnitType, trafficOf(layer, domains)
-	p.Units, p.Share = words.Plural(p.Unit), p.Traffic.At(p.Definition, lastEnrolling(p.Experiment, v.c.Now()))
-	experiments, err := v.api.Experiments(ctx, "")
+	p.Unit, p.Traffic = layer.UnitType, TrafficOf(layer, domains)
+	p.Units, p.Share = words.Plural(p.Unit), p.Traffic.At(p.Definition, LastEnrolling(p.Experiment, v.Server.Now()))
+	experiments, err := v.API.Experiments(ctx, "")
 	if err != nil {
 		return err
 	}
@@ -145,11 +145,11 @@ func (p *experimentPage) addSetup(ctx context.Context, v *visit) error {
 	}
 	p.Values = slices.Sorted(maps.Keys(names))
 	for _, t := range p.Treatments {
-		a := treatmentRow{Treatment: t, Share: percent(float64(t.Weight) / float64(max(1, weights)))}
+		a := treatmentRow{Treatment: t, Share: Percent(float64(t.Weight) / float64(max(1, weights)))}
 		for _, name := range p.Values {
-			text := undefined
+			text := Undefined
 			if value, ok := t.Values[name]; ok {
-				text = valueText(value)
+				text = ValueText(value)
 			}
 			a.Values = append(a.Values, text)
 		}
@@ -164,8 +164,8 @@ POST /v1/exposures
 }
 
 // addReport adds the results, unless they take too long to compute.
-func (p *experimentPage) addReport(v *visit) (err error) {
-	s := content.Settings{Run: p.Asked, Outlook: true, Baseline: v.r.URL.Query().Get("baseline")}
+func (p *experimentPage) addReport(v *Visit) (err error) {
+	s := content.Settings{Run: p.Asked, Outlook: true, Baseline: v.Request.URL.Query().Get("baseline")}
 	if p.Tab == resultsTab && !p.Alone {
 		if p.DateRange = readDateRange(v); !p.DateRange.isValid() {
 			return nil
@@ -173,33 +173,33 @@ func (p *experimentPage) addReport(v *visit) (err error) {
 		s.DateRange = p.DateRange.Range
 	}
 	var r *content.Report
-	if r, p.pending, err = v.fetchReport(p.Key, s); r != nil {
-		p.Result = newNamedResult(*r, p.Definition, p.Unit, v.wantsDifferences())
+	if r, p.Pending, err = v.FetchReport(p.Key, s); r != nil {
+		p.Result = NewNamedResult(*r, p.Definition, p.Unit, v.WantsDifferences())
 	}
 	return err
 }
 
 // serveResultPart serves only the results: as a fragment for the script, or as a download.
-func serveResultPart(v *visit) error {
+func serveResultPart(v *Visit) error {
 	e, unit, err := experimentWithUnit(v)
 	if err != nil {
 		return err
 	}
-	page := experimentPage{Experiment: e, Unit: unit, Units: words.Plural(unit), Asked: v.requestedRun(), Tab: requestedTab(v, e)}
+	page := experimentPage{Experiment: e, Unit: unit, Units: words.Plural(unit), Asked: v.RequestedRun(), Tab: requestedTab(v, e)}
 	if err := page.addReport(v); err != nil {
 		return err
 	}
-	if file := v.r.FormValue(downloadParam); page.Result != nil && isResultFile(file) {
-		return v.sendSheet(file, page.Result.cells(""))
+	if file := v.Request.FormValue(DownloadParam); page.Result != nil && IsResultFile(file) {
+		return v.SendSheet(file, page.Result.Cells(""))
 	}
-	if v.r.FormValue(partParam) == "verdict" {
-		return v.render(http.StatusOK, "experiment", "verdict", "", page)
+	if v.Request.FormValue(PartParam) == "verdict" {
+		return v.Render(http.StatusOK, "experiment", "verdict", "", page)
 	}
-	return v.render(http.StatusOK, "experiment", "part", "", page)
+	return v.Render(http.StatusOK, "experiment", "part", "", page)
 }
 
 // Plan returns the plan that the approval section shows, or nil.
-func (p experimentPage) Plan() *launchPlan { return p.Rights.Plan }
+func (p experimentPage) Plan() *Plan { return p.Rights.Plan }
 
 // AnalysisRows lists the analyses of the result on the page.
-func (p experimentPage) AnalysisRows() []analysisRow { return p.Result.analyses }
+func (p experimentPage) AnalysisRows() []AnalysisRow { return p.Result.Analyses }

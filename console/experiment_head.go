@@ -21,8 +21,8 @@ const (
 )
 
 // requestedTab returns the tab to show at the experiment's own path. An experiment without a run has only its set-up.
-func requestedTab(v *visit, e client.Experiment) string {
-	switch tab := v.r.URL.Query().Get(tabParam); {
+func requestedTab(v *Visit, e client.Experiment) string {
+	switch tab := v.Request.URL.Query().Get(tabParam); {
 	case e.Run == nil:
 		return setupTab
 	case tab == healthTab || tab == setupTab:
@@ -33,17 +33,17 @@ func requestedTab(v *visit, e client.Experiment) string {
 
 // loadExperimentHead returns the data for the title, the actions and the tabs of an experiment's page. It loads nothing for a
 // request that wants only the slow part of the page.
-func loadExperimentHead(v *visit, e client.Experiment, tab string) (page experimentPage, err error) {
-	page = experimentPage{Experiment: e, Steps: stepsFrom(e), Asked: v.requestedRun(), Tab: tab}
-	if v.r.URL.Query().Has(partParam) {
+func loadExperimentHead(v *Visit, e client.Experiment, tab string) (page experimentPage, err error) {
+	page = experimentPage{Experiment: e, Steps: StepsFrom(e), Asked: v.RequestedRun(), Tab: tab}
+	if v.Request.URL.Query().Has(PartParam) {
 		return page, nil
 	}
-	ctx, cancel := v.pageContext()
+	ctx, cancel := v.PageContext()
 	defer cancel()
-	if page.Making.Flags, err = fetchExperimentFlags(ctx, v.api, e); err != nil {
+	if page.Making.Flags, err = FetchExperimentFlags(ctx, v.API, e); err != nil {
 		return page, err
 	}
-	if page.Rights, err = newRightsPart(ctx, v, e); err == nil && isHeldBack(e) {
+	if page.Rights, err = NewRightsPart(ctx, v, e); err == nil && isHeldBack(e) {
 		page.Versions, err = loadVersions(v, e.Key, content.NamesOf(e.Definition))
 	}
 	return page, err
@@ -69,26 +69,26 @@ func (p experimentPage) TabURL(tab string, run int) string {
 }
 
 // Tabs returns the links to the tabs. Each link's Path is a complete URL path.
-func (p experimentPage) Tabs() (tabs []link) {
+func (p experimentPage) Tabs() (tabs []Link) {
 	if p.Run == nil {
 		return nil
 	}
 	for _, t := range [][2]string{
 		{resultsTab, "Results"}, {healthTab, "Health"}, {historyTab, "Time series"}, {breakdownTab, "Breakdowns"}, {setupTab, "Set-up and history"},
 	} {
-		tabs = append(tabs, link{Path: p.TabURL(t[0], p.Asked), Name: t[1], Current: t[0] == p.Tab})
+		tabs = append(tabs, Link{Path: p.TabURL(t[0], p.Asked), Name: t[1], Current: t[0] == p.Tab})
 	}
 	return tabs
 }
 
 // PrimaryStep returns the transition that usually comes next in the experiment's state, or nil if the viewer may not take it.
-func (p experimentPage) PrimaryStep() *stepLink {
+func (p experimentPage) PrimaryStep() *StepLink {
 	steps := []client.Step{client.SwitchOn, client.Start, client.Resume, client.Stop}
 	if held := p.HeldBy(); held != nil && held.IsAutomatic() { // Overruling a guardrail is not the usual next step.
 		steps = []client.Step{client.Stop}
 	}
 	for _, step := range steps {
-		if i := slices.IndexFunc(p.Steps, func(s stepLink) bool { return s.Step == step }); i >= 0 {
+		if i := slices.IndexFunc(p.Steps, func(s StepLink) bool { return s.Step == step }); i >= 0 {
 			if !p.Rights.Allows(step) {
 				return nil
 			}
@@ -99,7 +99,7 @@ func (p experimentPage) PrimaryStep() *stepLink {
 }
 
 // MenuSteps returns the other transitions that the viewer may take.
-func (p experimentPage) MenuSteps() []stepLink {
+func (p experimentPage) MenuSteps() []StepLink {
 	primary := p.PrimaryStep()
-	return slices.DeleteFunc(slices.Clone(p.Steps), func(s stepLink) bool { return !p.Rights.Allows(s.Step) || primary != nil && s.Step == primary.Step })
+	return slices.DeleteFunc(slices.Clone(p.Steps), func(s StepLink) bool { return !p.Rights.Allows(s.Step) || primary != nil && s.Step == primary.Step })
 }

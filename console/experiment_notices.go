@@ -14,23 +14,23 @@ type definitionNotices struct {
 	Ended   bool          // the end time has passed, but the experiment is not stopped
 	Waiting bool          // the experiment is started, but its start time is in the future
 
-	Flags experimentFlags
+	Flags ExperimentFlags
 }
 
 // newerMetric is a shared metric that has changed. Here describes the experiment's definition, and Now the newest one.
 type newerMetric struct{ Key, Title, Here, Now string }
 
-func newDefinitionNotices(ctx context.Context, v *visit, e client.Experiment, flags experimentFlags) (definitionNotices, error) {
-	now := v.c.Now()
+func newDefinitionNotices(ctx context.Context, v *Visit, e client.Experiment, flags ExperimentFlags) (definitionNotices, error) {
+	now := v.Server.Now()
 	part := definitionNotices{Ended: e.State.Live() && e.End != nil && !e.End.After(now), Waiting: e.State.Live() && e.Start != nil && e.Start.After(now)}
 	part.Flags = flags
 	if e.State == experiment.StateArchived || !slices.ContainsFunc(e.Metrics, func(m experiment.Metric) bool { return m.Shared }) {
 		return part, nil
 	}
-	shared, err := v.api.SharedMetrics().List(ctx)
+	shared, err := v.API.SharedMetrics().List(ctx)
 	for _, m := range e.Metrics {
 		if newer, ok := m.Newer(shared); ok {
-			part.Newer = append(part.Newer, newerMetric{m.Key, m.Title(), describeMetric(m), describeMetric(newer.Metric)})
+			part.Newer = append(part.Newer, newerMetric{m.Key, m.Title(), Describe(m), Describe(newer.Metric)})
 		}
 	}
 	return part, err

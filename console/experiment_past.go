@@ -29,7 +29,7 @@ func (p experimentPage) HeldBy() *version {
 }
 
 // IsAutomatic reports whether xpd created the version.
-func (v version) IsAutomatic() bool { return v.Author == automaticAuthor }
+func (v version) IsAutomatic() bool { return v.Author == AutomaticAuthor }
 
 // FlagPeriods returns the periods under a flag's kill switch that began during the version, newest first.
 func (v version) FlagPeriods() []experiment.KillSwitchPeriod {
@@ -54,11 +54,11 @@ func (p experimentPage) Audience() audienceView {
 }
 
 // addDefinitionAtStop sets p.AtStop if the experiment was edited after its run had stopped.
-func (p *experimentPage) addDefinitionAtStop(ctx context.Context, v *visit) error {
+func (p *experimentPage) addDefinitionAtStop(ctx context.Context, v *Visit) error {
 	if p.Run == nil || p.Run.StoppedAt == nil || !p.UpdatedAt.After(*p.Run.StoppedAt) {
 		return nil
 	}
-	versions, err := v.api.Versions().List(ctx, p.Key)
+	versions, err := v.API.Versions().List(ctx, p.Key)
 	if err != nil {
 		return err
 	}
@@ -66,7 +66,7 @@ func (p *experimentPage) addDefinitionAtStop(ctx context.Context, v *visit) erro
 		if entry.Run != p.Run.No || entry.State != experiment.StateStopped {
 			continue
 		}
-		stop, err := v.api.Versions().Get(ctx, p.Key, entry.Version)
+		stop, err := v.API.Versions().Get(ctx, p.Key, entry.Version)
 		if err == nil && len(experiment.Changes(&experiment.Experiment{Definition: *stop.Definition}, &experiment.Experiment{Definition: p.Definition}, 0)) > 0 {
 			p.AtStop = &audienceView{*stop.Definition, p.Traffic.At(*stop.Definition, entry.At)}
 		}

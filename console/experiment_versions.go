@@ -15,15 +15,15 @@ type version struct {
 	client.Version
 
 	Title   string
-	Changes []change
+	Changes []Change
 }
 
-func loadVersions(v *visit, key string, names content.Names) (out []version, err error) {
-	ctx, cancel := v.pageContext()
+func loadVersions(v *Visit, key string, names content.Names) (out []version, err error) {
+	ctx, cancel := v.PageContext()
 	defer cancel()
-	versions, err := v.api.Versions().List(ctx, key)
+	versions, err := v.API.Versions().List(ctx, key)
 	for _, entry := range versions {
-		if entry.Author == automaticAuthor {
+		if entry.Author == AutomaticAuthor {
 			entry.Reason = names.Reason(entry.Reason)
 		}
 		out = append(out, newVersion(entry))
@@ -32,7 +32,7 @@ func loadVersions(v *visit, key string, names content.Names) (out []version, err
 }
 
 func newVersion(v client.Version) version {
-	out := version{Version: v, Changes: newChanges(v.Changes)}
+	out := version{Version: v, Changes: NewChanges(v.Changes)}
 	switch {
 	case numbering.Follows(v.Version, 0) && len(v.Changes) == 0:
 		out.Title = "Created"
@@ -50,7 +50,7 @@ func summarizeChanges(changes []experiment.Change) string {
 	for _, c := range changes {
 		switch c.Field {
 		case "state":
-			return sentenceCase(stateVerb(formatJSONValue(c.To), formatJSONValue(c.From)))
+			return SentenceCase(stateVerb(FormatJSONValue(c.To), FormatJSONValue(c.From)))
 		case "switched_off":
 			if c.To == nil {
 				return "Switched on again"
@@ -59,7 +59,7 @@ func summarizeChanges(changes []experiment.Change) string {
 		case "run":
 			return "Started a new run"
 		}
-		if name := fieldName(c.Field); !slices.Contains(names, name) {
+		if name := FieldName(c.Field); !slices.Contains(names, name) {
 			names = append(names, name)
 		}
 	}

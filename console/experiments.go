@@ -41,22 +41,22 @@ type experimentRow struct {
 
 	Units    string // the plural of the unit type
 	Share    string // the share of all units that the experiment enrolls
-	Approval label  // empty unless the experiment waits for approval
+	Approval Label  // empty unless the experiment waits for approval
 }
 
-func serveExperiments(v *visit) error { return showExperimentList(v, filterOf(v.r.URL.Query())) }
+func serveExperiments(v *Visit) error { return showExperimentList(v, filterOf(v.Request.URL.Query())) }
 
 // serveOverview serves the list of experiments at the URL of the former overview, which had the running and paused experiments.
-func serveOverview(v *visit) error {
-	filter := filterOf(v.r.URL.Query())
+func serveOverview(v *Visit) error {
+	filter := filterOf(v.Request.URL.Query())
 	filter.State = activeStates
 	return showExperimentList(v, filter)
 }
 
-func showExperimentList(v *visit, filter experimentFilter) error {
-	ctx, cancel := v.pageContext()
+func showExperimentList(v *Visit, filter experimentFilter) error {
+	ctx, cancel := v.PageContext()
 	defer cancel()
-	experiments, err := v.api.Experiments(ctx, "")
+	experiments, err := v.API.Experiments(ctx, "")
 	if err != nil {
 		return err
 	}
@@ -64,8 +64,8 @@ func showExperimentList(v *visit, filter experimentFilter) error {
 	if err != nil {
 		return err
 	}
-	q := v.r.URL.Query()
-	page := experimentList{Filter: filter, Any: len(experiments) > 0, File: q.Has(downloadParam)}
+	q := v.Request.URL.Query()
+	page := experimentList{Filter: filter, Any: len(experiments) > 0, File: q.Has(DownloadParam)}
 	page.addChoices(experiments, waits)
 	experiments = slices.DeleteFunc(experiments, func(e client.Experiment) bool { return !filter.matches(e, waits[e.Key]) })
 	page.Tabs = stateTabs(experiments, filter.State)
@@ -74,11 +74,11 @@ func showExperimentList(v *visit, filter experimentFilter) error {
 		return err
 	}
 	if page.File {
-		sortFileLikePage(v.r.URL)
-	} else if !q.Has(sortParam) && !q.Has(rowsParam) && len(page.Shown) > listPageSize {
+		sortFileLikePage(v.Request.URL)
+	} else if !q.Has(SortParam) && !q.Has(RowsParam) && len(page.Shown) > listPageSize {
 		page.Shown, page.Unseen = page.Shown[:listPageSize], len(page.Shown)-listPageSize
 	}
-	return v.showOrPart("experiments", "Experiments", page)
+	return v.ShowOrPart("experiments", "Experiments", page)
 }
 
 // addChoices collects the values that the filters offer.
@@ -99,12 +99,12 @@ func (p *experimentList) addChoices(experiments []client.Experiment, waits map[s
 }
 
 // addRows adds a row for each experiment, in the default order, and the overlaps between the active experiments.
-func (p *experimentList) addRows(ctx context.Context, v *visit, experiments []client.Experiment, waits map[string]approvalWait) error {
-	layers, err := v.api.Layers(ctx)
+func (p *experimentList) addRows(ctx context.Context, v *Visit, experiments []client.Experiment, waits map[string]approvalWait) error {
+	layers, err := v.API.Layers(ctx)
 	if err != nil {
 		return err
 	}
-	domains, err := v.api.Targets().Domains(ctx)
+	domains, err := v.API.Targets().Domains(ctx)
 	if err != nil {
 		return err
 	}
@@ -123,8 +123,8 @@ func (p *experimentList) addRows(ctx context.Context, v *visit, experiments []cl
 	}
 	slices.SortStableFunc(p.Rows, compareUrgency)
 	for _, s := range p.Rows {
-		traffic := trafficOf(catalog{layers: layers}.layer(s.Layer), domains)
-		row := experimentRow{summaryRow: s, Units: words.Plural(unitType(layers, s.Layer)), Share: traffic.At(s.Definition, lastEnrolling(s.Experiment, v.c.Now()))}
+		traffic := TrafficOf(Catalog{Layers: layers}.Layer(s.Layer), domains)
+		row := experimentRow{summaryRow: s, Units: words.Plural(unitType(layers, s.Layer)), Share: traffic.At(s.Definition, LastEnrolling(s.Experiment, v.Server.Now()))}
 		if wait, waiting := waits[s.Key]; waiting {
 			row.Approval = wait.label()
 		}
@@ -151,14 +151,14 @@ func compareUrgency(a, b summaryRow) int {
 // needsViewer reports whether the experiment waits for a review that the viewer may give.
 func (w approvalWait) needsViewer() bool { return w.ViewerMayApprove && !w.Rejected }
 
-func (w approvalWait) label() label {
+func (w approvalWait) label() Label {
 	switch {
 	case w.Rejected:
-		return label{Class: "bad", Sign: "✗", Text: "rejected"}
+		return Label{Class: "bad", Sign: "✗", Text: "rejected"}
 	case w.ViewerMayApprove:
-		return label{Class: "warning", Sign: "◷", Text: "waiting for your approval"}
+		return Label{Class: "warning", Sign: "◷", Text: "waiting for your approval"}
 	}
-	return label{Class: "none", Sign: "◷", Text: "waiting for approval"}
+	return Label{Class: "none", Sign: "◷", Text: "waiting for approval"}
 }
 
 // sortFileLikePage replaces the page's sort column in u with the file's column that has the same fact. The file has other
@@ -166,9 +166,9 @@ func (w approvalWait) label() label {
 func sortFileLikePage(u *url.URL) {
 	fileColumns := map[string]string{"4": "12", "5": "16", "6": "5"} // lift, health and owner
 	q := u.Query()
-	if parts := strings.Split(q.Get(sortParam), "."); len(parts) > 1 && parts[0] == "experiments" {
+	if parts := strings.Split(q.Get(SortParam), "."); len(parts) > 1 && parts[0] == "experiments" {
 		parts[1] = cmp.Or(fileColumns[parts[1]], parts[1])
-		q.Set(sortParam, strings.Join(parts, "."))
+		q.Set(SortParam, strings.Join(parts, "."))
 		u.RawQuery = q.Encode()
 	}
 }
@@ -182,8 +182,8 @@ func unitType(layers []client.Layer, key string) string {
 }
 
 // serveSummary redirects from the released URL of an experiment's summary to the experiment's page.
-func serveSummary(v *visit) error {
-	return v.redirect(Root + "experiments/" + url.PathEscape(v.r.PathValue("key")))
+func serveSummary(v *Visit) error {
+	return v.Redirect(Root + "experiments/" + url.PathEscape(v.Request.PathValue("key")))
 }
 
 // approvalWait describes an experiment that cannot go live until its current version is approved.
@@ -193,8 +193,8 @@ type approvalWait struct {
 }
 
 // awaitingApproval returns the experiments that are waiting for approval, by key. It makes one API call.
-func awaitingApproval(ctx context.Context, v *visit) (map[string]approvalWait, error) {
-	pending, err := v.api.Approvals().Pending(ctx)
+func awaitingApproval(ctx context.Context, v *Visit) (map[string]approvalWait, error) {
+	pending, err := v.API.Approvals().Pending(ctx)
 	waits := make(map[string]approvalWait, len(pending))
 	for _, p := range pending {
 		waits[p.Experiment] = approvalWait{ViewerMayApprove: p.MayApprove, Rejected: p.Rejected}

@@ -36,7 +36,7 @@ func (f experimentFilter) URL(pairs ...string) string {
 		approval = "mine"
 	}
 	current := []string{"q", f.Query, "state", f.State, "owner", f.Owner, "tag", f.Tag, "approval", approval}
-	return withParams(url.URL{Path: Root + "experiments"}, append(current, pairs...)...)
+	return WithParams(url.URL{Path: Root + "experiments"}, append(current, pairs...)...)
 }
 
 // Narrows reports whether any filter other than the state is set.
@@ -59,7 +59,7 @@ func matchesQuery(e client.Experiment, query string) bool {
 	for _, t := range e.Treatments {
 		parts = append(parts, t.Key, t.Name)
 	}
-	return containsAllWords(parts, query)
+	return ContainsAllWords(parts, query)
 }
 
 // tab is a state filter with its number of matches.
@@ -91,7 +91,7 @@ func stateTabs(experiments []client.Experiment, current string) []tab {
 	out = append(out, tab{Name: "Active", State: activeStates})
 	for _, s := range statesInOrder() {
 		if !s.Live() || string(s) == current {
-			out = append(out, tab{Name: sentenceCase(string(s)), State: string(s)})
+			out = append(out, tab{Name: SentenceCase(string(s)), State: string(s)})
 		}
 	}
 	for i := range out {

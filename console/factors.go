@@ -13,13 +13,13 @@ import (
 
 // factorRow is the main effect of a factor's level, or an interaction effect of several factors.
 type factorRow struct {
-	resultRow
+	Row
 
 	Factor, Levels string // the names of the factors, and the levels that are compared
 }
 
 // addFactors adds the factor effects of m. The first level of each factor in defined is the reference level.
-func (v *metricView) addFactors(r content.Report, m content.Metric, defined []experiment.Factor) {
+func (v *MetricView) addFactors(r content.Report, m content.Metric, defined []experiment.Factor) {
 	scale := content.Scale{Kind: m.Kind, Currency: m.Currency}
 	var effects []figure.Effect
 	for _, f := range m.Factors {
@@ -30,7 +30,7 @@ func (v *metricView) addFactors(r content.Report, m content.Metric, defined []ex
 			}
 			row := factorRow{Factor: strings.Join(f.Factors, " with "), Levels: strings.Join(levels, " with ")}
 			row.Level = words.ConfidenceInterval(r.Alpha)
-			row.setEffect(c.Difference, c.P, scale)
+			row.SetEffect(c.Difference, c.P, scale)
 			row.setVerdict(r.Find(m, content.Comparison{Difference: c.Difference, P: c.P, Decisive: c.P})) // Find returns the verdict
 			i := slices.IndexFunc(defined, func(d experiment.Factor) bool { return d.Name == f.Factors[0] })
 			switch {
@@ -44,8 +44,8 @@ func (v *metricView) addFactors(r content.Report, m content.Metric, defined []ex
 			v.Factors, effects = append(v.Factors, row), append(effects, c.Difference)
 		}
 	}
-	v.FactorAxis = newAxis(effects, scale)
+	v.FactorAxis = NewAxis(effects, scale)
 	for i, e := range effects {
-		v.Factors[i].Plot = v.FactorAxis.interval(e, v.Factors[i].Verdict.Class)
+		v.Factors[i].Plot = v.FactorAxis.Interval(e, v.Factors[i].Verdict.Class)
 	}
 }

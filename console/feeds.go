@@ -11,23 +11,23 @@ import (
 type feedRow struct {
 	client.Feed
 
-	Label label
+	Label Label
 }
 
 func newFeedRow(f client.Feed) feedRow {
 	switch {
 	case f.Trouble != "" || f.State == "failing":
-		return feedRow{f, label{Class: "critical", Sign: "⚠", Text: f.State}}
+		return feedRow{f, Label{Class: "critical", Sign: "⚠", Text: f.State}}
 	case f.State == "paused":
-		return feedRow{f, label{Class: "paused", Sign: "‖", Text: f.State}}
+		return feedRow{f, Label{Class: "paused", Sign: "‖", Text: f.State}}
 	}
-	return feedRow{f, label{Class: "ok", Sign: "✓", Text: f.State}}
+	return feedRow{f, Label{Class: "ok", Sign: "✓", Text: f.State}}
 }
 
-func feedsPage(v *visit) error {
-	ctx, cancel := v.pageContext()
+func feedsPage(v *Visit) error {
+	ctx, cancel := v.PageContext()
 	defer cancel()
-	feeds, err := v.api.Feeds().List(ctx)
+	feeds, err := v.API.Feeds().List(ctx)
 	if err != nil {
 		return err
 	}
@@ -35,15 +35,15 @@ func feedsPage(v *visit) error {
 	for _, f := range feeds {
 		rows = append(rows, newFeedRow(f))
 	}
-	return v.show(http.StatusOK, "feeds", "Feeds", rows)
+	return v.Show(http.StatusOK, "feeds", "Feeds", rows)
 }
 
-func feedPage(v *visit) error { return showFeed(v, http.StatusOK, "") }
+func feedPage(v *Visit) error { return showFeed(v, http.StatusOK, "") }
 
-func showFeed(v *visit, status int, problem string) error {
-	ctx, cancel := v.pageContext()
+func showFeed(v *Visit, status int, problem string) error {
+	ctx, cancel := v.PageContext()
 	defer cancel()
-	feeds, name := v.api.Feeds(), v.r.PathValue("name")
+	feeds, name := v.API.Feeds(), v.Request.PathValue("name")
 	f, err := feeds.Get(ctx, name)
 	if err != nil {
 		return err
@@ -52,7 +52,7 @@ func showFeed(v *visit, status int, problem string) error {
 	if err != nil {
 		return err
 	}
-	return v.show(status, "feed", name, struct {
+	return v.Show(status, "feed", name, struct {
 		feedRow
 
 		First   []client.FeedReject // the first rejected rows
@@ -60,24 +60,24 @@ func showFeed(v *visit, status int, problem string) error {
 	}{newFeedRow(f), rejects, problem})
 }
 
-func changeFeed(v *visit) (err error) {
-	feeds, name := v.api.Feeds(), v.r.PathValue("name")
-	switch do := v.r.PostFormValue("do"); do {
+func changeFeed(v *Visit) (err error) {
+	feeds, name := v.API.Feeds(), v.Request.PathValue("name")
+	switch do := v.Request.PostFormValue("do"); do {
 	case "run":
-		_, err = feeds.Run(v.ctx, name, client.FeedRange{})
+		_, err = feeds.Run(v.Ctx, name, client.FeedRange{})
 	case "pause":
-		_, err = feeds.Pause(v.ctx, name)
+		_, err = feeds.Pause(v.Ctx, name)
 	case "resume", "skip":
-		_, err = feeds.Resume(v.ctx, name, client.FeedResumption{Skip: do == "skip"})
+		_, err = feeds.Resume(v.Ctx, name, client.FeedResumption{Skip: do == "skip"})
 	case "give-back": // retry the rejected rows
-		_, err = feeds.GiveBack(v.ctx, name, nil)
+		_, err = feeds.GiveBack(v.Ctx, name, nil)
 	default:
-		return errNoPage
+		return ErrNoPage
 	}
-	if p, isProblem := asProblem(err); isProblem && p.Status == http.StatusUnprocessableEntity {
+	if p, isProblem := AsProblem(err); isProblem && p.Status == http.StatusUnprocessableEntity {
 		return showFeed(v, p.Status, "Nothing was changed: "+p.Detail)
 	} else if err != nil {
 		return err
 	}
-	return v.redirect(Root + "feeds/" + url.PathEscape(name) + "?done=changed")
+	return v.Redirect(Root + "feeds/" + url.PathEscape(name) + "?done=changed")
 }

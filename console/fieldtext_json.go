@@ -33,8 +33,8 @@ func splitValueLines(text string, findValue func(line string) string) (lines []s
 	return lines
 }
 
-// encodeJSONValues replaces each object and array in decoded parameters by its text, so that a change shows the exact structure.
-func encodeJSONValues(parameters any) any {
+// EncodeJSONValues replaces each object and array in decoded parameters by its text, so that a change shows the exact structure.
+func EncodeJSONValues(parameters any) any {
 	values, ok := parameters.(map[string]any)
 	if !ok {
 		return parameters
@@ -44,14 +44,14 @@ func encodeJSONValues(parameters any) any {
 		if v, err := experiment.JSONValue(value); err == nil {
 			encoded[name] = v.Literal()
 		} else {
-			encoded[name] = encodeBoolean(value)
+			encoded[name] = EncodeBoolean(value)
 		}
 	}
 	return encoded
 }
 
-// encodeBoolean replaces a boolean by its text, so that a change shows the value that an application receives instead of yes or no.
-func encodeBoolean(value any) any {
+// EncodeBoolean replaces a boolean by its text, so that a change shows the value that an application receives instead of yes or no.
+func EncodeBoolean(value any) any {
 	if b, ok := value.(bool); ok {
 		return strconv.FormatBool(b)
 	}

@@ -9,10 +9,11 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 )
 
-// experimentFlags holds the flags that an experiment runs on, or has shipped a rule to.
-type experimentFlags []experiment.FlagStatus
+// ExperimentFlags holds the flags that an experiment runs on, or has shipped a rule to.
+type ExperimentFlags []experiment.FlagStatus
 
-func fetchExperimentFlags(ctx context.Context, api *client.Client, e client.Experiment) (experimentFlags, error) {
+// FetchExperimentFlags returns the flags that e runs on, or has shipped a rule to.
+func FetchExperimentFlags(ctx context.Context, api *client.Client, e client.Experiment) (ExperimentFlags, error) {
 	if !slices.ContainsFunc(e.Treatments, func(t experiment.Treatment) bool { return len(t.Values) > 0 }) {
 		return nil, nil
 	}
@@ -24,13 +25,13 @@ func fetchExperimentFlags(ctx context.Context, api *client.Client, e client.Expe
 }
 
 // ApplyKillSwitches returns e, switched off if one of its flags is switched off.
-func (flags experimentFlags) ApplyKillSwitches(e client.Experiment) client.Experiment {
+func (flags ExperimentFlags) ApplyKillSwitches(e client.Experiment) client.Experiment {
 	e.SwitchedOff = e.SwitchedOff || slices.ContainsFunc(flags, func(f experiment.FlagStatus) bool { return f.SwitchedOff })
 	return e
 }
 
-// liveRollout is the state of an experiment's shipped treatment on one flag.
-type liveRollout struct {
+// LiveRollout is the state of an experiment's shipped treatment on one flag.
+type LiveRollout struct {
 	Flag    experiment.FlagStatus
 	Rule    experiment.FlagRule
 	Number  int                      // the rule's number, or 0 if a user has removed the rule
@@ -39,10 +40,10 @@ type liveRollout struct {
 }
 
 // Rollouts returns the live state of each flag that the shipped treatment of e sets.
-func (flags experimentFlags) Rollouts(e client.Experiment, now time.Time) (rollouts []liveRollout) {
+func (flags ExperimentFlags) Rollouts(e client.Experiment, now time.Time) (rollouts []LiveRollout) {
 	shipped := slices.IndexFunc(e.Treatments, func(t experiment.Treatment) bool { return t.Key == e.Outcome.Ship })
 	for _, f := range flags {
-		r := liveRollout{Flag: f}
+		r := LiveRollout{Flag: f}
 		r.Number = 1 + slices.IndexFunc(f.Rules, func(rule experiment.FlagRule) bool { return rule.Experiment == e.Key && !rule.IsExperiment() })
 		if r.Number > 0 {
 			r.Rule = f.Rules[r.Number-1]

@@ -30,7 +30,7 @@ type rolloutStepForm struct{ At, Percent string }
 
 // newFlagForm returns the form for d. Each rule has its current percentage, and only the steps that are still to come.
 func newFlagForm(d experiment.FlagDefinition, now time.Time, zone *time.Location) flagForm {
-	f := flagForm{Key: d.Key, Description: d.Description, Owner: d.Owner, Type: string(d.Type), UnitType: d.UnitType, Default: formatFlagInput(d.Default)}
+	f := flagForm{Key: d.Key, Description: d.Description, Owner: d.Owner, Type: string(d.Type), UnitType: d.UnitType, Default: FormatFlagInput(d.Default)}
 	f.Tags = strings.Join(d.Tags, ", ")
 	for _, r := range d.Normalize().Rules {
 		if r.IsExperiment() {
@@ -38,9 +38,9 @@ func newFlagForm(d experiment.FlagDefinition, now time.Time, zone *time.Location
 			continue
 		}
 		r.Rollout = remainingRollout(r.Rollout, now)
-		row := flagRuleForm{When: r.When, Value: formatFlagInput(r.Value), Percent: fmt.Sprint(*r.Percent), Domain: r.Domain, Experiment: r.Experiment}
+		row := flagRuleForm{When: r.When, Value: FormatFlagInput(r.Value), Percent: fmt.Sprint(*r.Percent), Domain: r.Domain, Experiment: r.Experiment}
 		for _, step := range r.Schedule {
-			row.Schedule = append(row.Schedule, rolloutStepForm{localTime(&step.At, zone), fmt.Sprint(step.Percent)})
+			row.Schedule = append(row.Schedule, rolloutStepForm{LocalTime(&step.At, zone), fmt.Sprint(step.Percent)})
 		}
 		f.Rules = append(f.Rules, row)
 	}
@@ -54,9 +54,9 @@ func (f *flagForm) HasBuilder(i int) bool {
 }
 
 // ValueInput returns the input for one of the flag's values, which is a selection if the flag is boolean, and a text area for JSON.
-func (f *flagForm) ValueInput(in input) input {
+func (f *flagForm) ValueInput(in Input) Input {
 	if in.IsFlagValue = true; f.Type == string(experiment.FlagBoolean) {
-		return in.Offering(option{Key: "false", Text: "false"}, option{Key: "true", Text: "true"})
+		return in.Offering(Option{Key: "false", Text: "false"}, Option{Key: "true", Text: "true"})
 	}
 	if f.Type == string(experiment.FlagJSON) {
 		in.Type = "textarea"
@@ -71,23 +71,23 @@ func stepInput(rule, step int, field string) string {
 }
 
 // readPosted replaces the inputs with the submitted text, and drops empty steps. Only a new flag has inputs for its key and types.
-func (f *flagForm) readPosted(v *visit, isNew bool) {
+func (f *flagForm) readPosted(v *Visit, isNew bool) {
 	if isNew {
-		f.Key, f.Type, f.UnitType = v.posted("key"), v.posted("type"), v.posted("unit_type")
+		f.Key, f.Type, f.UnitType = v.Posted("key"), v.Posted("type"), v.Posted("unit_type")
 	}
-	readValue := v.posted
+	readValue := v.Posted
 	if f.Type == string(experiment.FlagString) { // Spaces are part of a string.
-		readValue = v.r.PostFormValue
+		readValue = v.Request.PostFormValue
 	}
-	f.Description, f.Owner, f.Default, f.Rules = v.posted("description"), v.posted("owner"), readValue("default"), nil
-	f.Tags = v.posted("tags")
-	for i := 0; v.r.PostForm.Has(ruleInput(i, "value")) || v.r.PostForm.Has(ruleInput(i, "experiment")); i++ {
+	f.Description, f.Owner, f.Default, f.Rules = v.Posted("description"), v.Posted("owner"), readValue("default"), nil
+	f.Tags = v.Posted("tags")
+	for i := 0; v.Request.PostForm.Has(ruleInput(i, "value")) || v.Request.PostForm.Has(ruleInput(i, "experiment")); i++ {
 		row := flagRuleForm{
-			When: v.posted(ruleInput(i, "when")), Value: readValue(ruleInput(i, "value")), Percent: v.posted(ruleInput(i, "percent")),
-			Domain: v.posted(ruleInput(i, "domain")), Experiment: v.posted(ruleInput(i, "experiment")), IsPosition: !v.r.PostForm.Has(ruleInput(i, "value")),
+			When: v.Posted(ruleInput(i, "when")), Value: readValue(ruleInput(i, "value")), Percent: v.Posted(ruleInput(i, "percent")),
+			Domain: v.Posted(ruleInput(i, "domain")), Experiment: v.Posted(ruleInput(i, "experiment")), IsPosition: !v.Request.PostForm.Has(ruleInput(i, "value")),
 		}
-		for j := 0; v.r.PostForm.Has(stepInput(i, j, "at")); j++ {
-			if step := (rolloutStepForm{v.posted(stepInput(i, j, "at")), v.posted(stepInput(i, j, "percent"))}); step != (rolloutStepForm{}) {
+		for j := 0; v.Request.PostForm.Has(stepInput(i, j, "at")); j++ {
+			if step := (rolloutStepForm{v.Posted(stepInput(i, j, "at")), v.Posted(stepInput(i, j, "percent"))}); step != (rolloutStepForm{}) {
 				row.Schedule = append(row.Schedule, step)
 			}
 		}
@@ -122,21 +122,21 @@ func (f *flagForm) editRows(button string) bool {
 }
 
 // parse converts the inputs to a definition, and records errors in p.
-func (f *flagForm) parse(p problems, stored experiment.FlagDefinition, zone *time.Location) experiment.FlagDefinition {
+func (f *flagForm) parse(p Problems, stored experiment.FlagDefinition, zone *time.Location) experiment.FlagDefinition {
 	d := experiment.FlagDefinition{
-		Key: f.Key, Description: keepIfUnchanged(f.Description, stored.Description), Owner: f.Owner, Type: experiment.FlagType(f.Type), UnitType: f.UnitType,
+		Key: f.Key, Description: KeepIfUnchanged(f.Description, stored.Description), Owner: f.Owner, Type: experiment.FlagType(f.Type), UnitType: f.UnitType,
 	}
-	d.Tags, d.Default = parseTags(f.Tags), p.parseFlagValue(d.Type, "default", f.Default)
+	d.Tags, d.Default = ParseTags(f.Tags), p.ParseFlagValue(d.Type, "default", f.Default)
 	for i, row := range f.Rules {
 		if row.IsPosition {
 			d.Rules = append(d.Rules, experiment.FlagRule{Experiment: row.Experiment})
 			continue
 		}
-		r := experiment.FlagRule{When: row.When, Value: p.parseFlagValue(d.Type, ruleInput(i, "value"), row.Value), Domain: row.Domain, Experiment: row.Experiment}
-		r.Percent = new(p.parseRequiredPercent(ruleInput(i, "percent"), row.Percent))
+		r := experiment.FlagRule{When: row.When, Value: p.ParseFlagValue(d.Type, ruleInput(i, "value"), row.Value), Domain: row.Domain, Experiment: row.Experiment}
+		r.Percent = new(p.ParseRequiredPercent(ruleInput(i, "percent"), row.Percent))
 		for j, step := range row.Schedule {
-			parsed := experiment.RolloutStep{Percent: p.parseRequiredPercent(stepInput(i, j, "percent"), step.Percent)}
-			if at := p.parseTime(stepInput(i, j, "at"), step.At, findStoredTime(stored.Rules, i, r.Schedule, step.At, zone), zone); at != nil {
+			parsed := experiment.RolloutStep{Percent: p.ParseRequiredPercent(stepInput(i, j, "percent"), step.Percent)}
+			if at := p.ParseTime(stepInput(i, j, "at"), step.At, findStoredTime(stored.Rules, i, r.Schedule, step.At, zone), zone); at != nil {
 				parsed.At = *at
 			}
 			r.Schedule = append(r.Schedule, parsed)

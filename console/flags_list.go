@@ -18,12 +18,12 @@ type flagListPage struct {
 	Total                     int      // the number of flags without filters
 }
 
-func listFlags(v *visit) (err error) {
-	ctx, cancel := v.pageContext()
+func listFlags(v *Visit) (err error) {
+	ctx, cancel := v.PageContext()
 	defer cancel()
-	q := v.r.URL.Query()
+	q := v.Request.URL.Query()
 	p := &flagListPage{Query: strings.TrimSpace(q.Get("q")), Owner: q.Get("owner"), Tag: q.Get("tag"), Status: q.Get("status")}
-	if p.FlagList, err = v.api.Flags().List(ctx, experiment.DefaultStaleDays); err != nil {
+	if p.FlagList, err = v.API.Flags().List(ctx, experiment.DefaultStaleDays); err != nil {
 		return err
 	}
 	p.Owners, p.Tags, p.Total = []string{p.Owner}, []string{p.Tag}, len(p.Flags)
@@ -32,7 +32,7 @@ func listFlags(v *visit) (err error) {
 	}
 	p.Owners, p.Tags = listFilterChoices(p.Owners), listFilterChoices(p.Tags)
 	p.Flags = slices.DeleteFunc(p.Flags, func(f experiment.FlagStatus) bool { return !p.matches(f) })
-	return v.show(http.StatusOK, "flags", "Flags", p)
+	return v.Show(http.StatusOK, "flags", "Flags", p)
 }
 
 // listFilterChoices sorts names, and removes empty names and repeats. Of names that differ only in case, the first stays.
@@ -69,5 +69,5 @@ func (p *flagListPage) matches(f experiment.FlagStatus) bool {
 		p.Status == "off" && !f.SwitchedOff, p.Status == "approval" && f.Proposal == nil, p.Status == "stale" && f.Stale == "":
 		return false
 	}
-	return containsAllWords(slices.Concat([]string{f.Key, f.Description, f.Owner}, f.Tags, f.Experiments), p.Query)
+	return ContainsAllWords(slices.Concat([]string{f.Key, f.Description, f.Owner}, f.Tags, f.Experiments), p.Query)
 }

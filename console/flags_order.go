@@ -29,21 +29,21 @@ type armValue struct {
 }
 
 // listRules returns the rules and the experiments of f in the order of their evaluation.
-func listRules(ctx context.Context, v *visit, f experiment.FlagStatus) ([]listedRule, error) {
+func listRules(ctx context.Context, v *Visit, f experiment.FlagStatus) ([]listedRule, error) {
 	var rules []listedRule
 	for _, r := range f.ListRules() {
 		rule := listedRule{ListedRule: r, Skipped: slices.Contains(f.SkippedRules, r.Number)}
 		if r.IsExperiment() && slices.Contains(f.Experiments, r.Experiment) {
-			e, err := v.api.Experiment(ctx, r.Experiment)
+			e, err := v.API.Experiment(ctx, r.Experiment)
 			if err != nil {
 				return nil, err
 			}
-			layer, domains, err := layerAndDomains(ctx, v, e.Layer)
+			layer, domains, err := LayerAndDomains(ctx, v, e.Layer)
 			if err != nil {
 				return nil, err
 			}
-			rule.Test, rule.Share = &e, trafficOf(layer, domains).At(e.Definition, v.c.Now())
-			rule.Served = experimentFlags{f}.ApplyKillSwitches(e)
+			rule.Test, rule.Share = &e, TrafficOf(layer, domains).At(e.Definition, v.Server.Now())
+			rule.Served = ExperimentFlags{f}.ApplyKillSwitches(e)
 			for _, t := range e.Treatments {
 				arm := armValue{Treatment: t}
 				if value, ok := t.Values[f.Key]; ok {

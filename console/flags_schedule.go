@@ -41,7 +41,7 @@ func restorePastSteps(rules, stored []experiment.FlagRule, now time.Time) {
 func findStoredTime(stored []experiment.FlagRule, rule int, earlier []experiment.RolloutStep, text string, zone *time.Location) *time.Time {
 	for _, r := range slices.Concat(stored[min(rule, len(stored)):], stored) {
 		for _, step := range r.Schedule {
-			if localTime(&step.At, zone) == text && (len(earlier) == 0 || step.At.After(earlier[len(earlier)-1].At)) {
+			if LocalTime(&step.At, zone) == text && (len(earlier) == 0 || step.At.After(earlier[len(earlier)-1].At)) {
 				return &step.At
 			}
 		}

@@ -13,16 +13,17 @@ import (
 	"github.com/xpd-platform/xpd/stats/figure"
 )
 
-// link leads to a section of the console.
-type link struct {
+// Link leads to a section of the console.
+type Link struct {
 	Path, Name string
 	Current    bool
 }
 
-const dayLayout = "2 Jan 2006"
+// DayLayout is the time layout of a date on a page.
+const DayLayout = "2 Jan 2006"
 
-// truncateText shortens user-written text to a line or two.
-func truncateText(text string) string {
+// TruncateText shortens user-written text to a line or two.
+func TruncateText(text string) string {
 	const maxRunes = 160
 	if runes := []rune(text); len(runes) > maxRunes {
 		return string(runes[:maxRunes-1]) + "…"
@@ -30,8 +31,8 @@ func truncateText(text string) string {
 	return text
 }
 
-// sentence capitalizes an API message and ends it with a period.
-func sentence(text string) string {
+// Sentence capitalizes an API message and ends it with a period.
+func Sentence(text string) string {
 	first, size := utf8.DecodeRuneInString(text)
 	if text == "" {
 		return ""
@@ -45,89 +46,92 @@ func sentence(text string) string {
 	return text + "."
 }
 
-// undefined is displayed in place of a missing value.
-const undefined = "–"
+// Undefined is displayed in place of a missing value.
+const Undefined = "–"
 
-// typeset formats a number for display, with a Unicode minus sign and a no-break space before its unit.
-func typeset(text string) string {
+// Typeset formats a number for display, with a Unicode minus sign and a no-break space before its unit.
+func Typeset(text string) string {
 	if text == "-" {
-		return undefined
+		return Undefined
 	}
-	return strings.ReplaceAll(strings.ReplaceAll(text, "-", "−"), " ", nbsp)
+	return strings.ReplaceAll(strings.ReplaceAll(text, "-", "−"), " ", NBSP)
 }
 
-// significant formats v with the given number of significant digits.
-func significant(v float64, digits int) string { return typeset(words.Significant(v, digits)) }
+// Significant formats v with the given number of significant digits.
+func Significant(v float64, digits int) string { return Typeset(words.Significant(v, digits)) }
 
-// nbsp is the no-break space that keeps a number and its unit on one line.
-const nbsp = "\u00a0"
+// NBSP is the no-break space that keeps a number and its unit on one line.
+const NBSP = "\u00a0"
 
-func percent(v float64) string { return typeset(words.Percent(v)) }
+// Percent formats a fraction as a percentage.
+func Percent(v float64) string { return Typeset(words.Percent(v)) }
 
-// formatEffect formats an effect's estimate and confidence interval as a report does.
-func formatEffect(e figure.Effect, s content.Scale) (estimate, bounds string) {
-	estimate, bounds = undefined, undefined
+// FormatEffect formats an effect's estimate and confidence interval as a report does.
+func FormatEffect(e figure.Effect, s content.Scale) (estimate, bounds string) {
+	estimate, bounds = Undefined, Undefined
 	if e.Estimate.Defined {
-		estimate = typeset(s.Change(e.Estimate.Value))
+		estimate = Typeset(s.Change(e.Estimate.Value))
 	}
 	if e.Interval.Defined {
-		bounds = typeset(s.Change(e.Interval.Low)) + " to " + typeset(s.Change(e.Interval.High))
+		bounds = Typeset(s.Change(e.Interval.Low)) + " to " + Typeset(s.Change(e.Interval.High))
 	}
 	return estimate, bounds
 }
 
-func pValue(p figure.Number) string {
+// PValue formats a p-value, which may be undefined.
+func PValue(p figure.Number) string {
 	if !p.Defined {
-		return undefined
+		return Undefined
 	}
 	return words.PValue(p.Value)
 }
 
-// formatMoney formats an amount in minor units with its currency.
-func formatMoney(minor float64, currency string) string {
-	return typeset(words.RoundedMoney(minor, currency))
+// FormatMoney formats an amount in minor units with its currency.
+func FormatMoney(minor float64, currency string) string {
+	return Typeset(words.RoundedMoney(minor, currency))
 }
 
-// withNoBreakSpaces keeps the percentages and p-values in a report's text from breaking across lines.
-func withNoBreakSpaces(text string) string {
-	return strings.NewReplacer(" %", nbsp+"%", "p = ", "p"+nbsp+"="+nbsp, "p < ", "p"+nbsp+"<"+nbsp, "(p ", "(p"+nbsp).Replace(text)
+// WithNoBreakSpaces keeps the percentages and p-values in a report's text from breaking across lines.
+func WithNoBreakSpaces(text string) string {
+	return strings.NewReplacer(" %", NBSP+"%", "p = ", "p"+NBSP+"="+NBSP, "p < ", "p"+NBSP+"<"+NBSP, "(p ", "(p"+NBSP).Replace(text)
 }
 
-// withOrdinarySpaces lets a unit move to the next line. A column of fixed width would otherwise break the unit itself.
-func withOrdinarySpaces(text string) string { return strings.ReplaceAll(text, nbsp, " ") }
+// WithOrdinarySpaces lets a unit move to the next line. A column of fixed width would otherwise break the unit itself.
+func WithOrdinarySpaces(text string) string { return strings.ReplaceAll(text, NBSP, " ") }
 
-// label is a status text with a CSS class and a symbol, so that it can be recognized without color.
-type label struct{ Class, Sign, Text string }
+// Label is a status text with a CSS class and a symbol, so that it can be recognized without color.
+type Label struct{ Class, Sign, Text string }
 
-// stateOf returns the label for an experiment's state. The argument off is true if the kill switch is active.
-func stateOf(s experiment.State, off bool) label {
+// StateOf returns the label for an experiment's state. The argument off is true if the kill switch is active.
+func StateOf(s experiment.State, off bool) Label {
 	switch {
 	case off && s.Live():
-		return label{"off", "⊘", "switched off"}
+		return Label{"off", "⊘", "switched off"}
 	case off && s != experiment.StateArchived:
-		return label{"off", "⊘", string(s) + ", switched off"}
+		return Label{"off", "⊘", string(s) + ", switched off"}
 	}
 	switch s {
 	case experiment.StateDraft:
-		return label{"draft", "○", "draft"}
+		return Label{"draft", "○", "draft"}
 	case experiment.StateRunning:
-		return label{"running", "●", "running"}
+		return Label{"running", "●", "running"}
 	case experiment.StatePaused:
-		return label{"paused", "‖", "paused"}
+		return Label{"paused", "‖", "paused"}
 	case experiment.StateStopped:
-		return label{"stopped", "■", "stopped"}
+		return Label{"stopped", "■", "stopped"}
 	case experiment.StateArchived:
-		return label{"archived", "▫", "archived"}
+		return Label{"archived", "▫", "archived"}
 	}
-	return label{"", "?", string(s)}
+	return Label{"", "?", string(s)}
 }
 
-// shareOf returns the fraction of all slots that the ranges cover.
-func shareOf(slots []experiment.SlotRange) float64 {
-	return float64(slotsIn(slots)) / experiment.SlotCount
+// ShareOf returns the fraction of all slots that the ranges cover.
+func ShareOf(slots []experiment.SlotRange) float64 {
+	return float64(SlotsIn(slots)) / experiment.SlotCount
 }
 
-func slotsIn(ranges []experiment.SlotRange) int {
+// SlotsIn returns the number of slots that the ranges cover.
+func SlotsIn(ranges []experiment.SlotRange) int {
 	n := 0
 	for _, r := range ranges {
 		n += r.To - r.From
@@ -135,8 +139,8 @@ func slotsIn(ranges []experiment.SlotRange) int {
 	return n
 }
 
-// dateText formats a date such as 2026-05-04 for display.
-func dateText(date string) string {
+// DateText formats a date such as 2026-05-04 for display.
+func DateText(date string) string {
 	at, err := time.Parse(time.DateOnly, date)
 	if err != nil {
 		return date
@@ -144,21 +148,22 @@ func dateText(date string) string {
 	return at.Format("2 Jan 2006")
 }
 
-func dayAndTime(t time.Time, zone *time.Location) string {
-	return t.In(zone).Format(dayLayout + ", 15:04")
+// DayAndTime formats t in zone, to the minute.
+func DayAndTime(t time.Time, zone *time.Location) string {
+	return t.In(zone).Format(DayLayout + ", 15:04")
 }
 
-// sentenceCase capitalizes s as sentence does, without a final period.
-func sentenceCase(s string) string { return strings.TrimSuffix(sentence(s), ".") }
+// SentenceCase capitalizes s as sentence does, without a final period.
+func SentenceCase(s string) string { return strings.TrimSuffix(Sentence(s), ".") }
 
-// fieldName converts the path of an experiment's field to a readable name.
-func fieldName(field string) string {
+// FieldName converts the path of an experiment's field to a readable name.
+func FieldName(field string) string {
 	parts := strings.Split(field, ".")
 	switch kind := strings.TrimSuffix(parts[0], "s"); {
 	case len(parts) == 3 && kind == "treatment":
-		return fieldName(parts[2]) + " of " + parts[1]
+		return FieldName(parts[2]) + " of " + parts[1]
 	case len(parts) == 3:
-		return fieldName(parts[2]) + " of the " + kind + " " + parts[1]
+		return FieldName(parts[2]) + " of the " + kind + " " + parts[1]
 	case len(parts) == 2:
 		return kind + " " + parts[1]
 	}
@@ -170,8 +175,8 @@ func fieldName(field string) string {
 	}[field], strings.ReplaceAll(field, "_", " "))
 }
 
-// containsAllWords reports whether every word of query occurs in one of the parts. Case does not matter.
-func containsAllWords(parts []string, query string) bool {
+// ContainsAllWords reports whether every word of query occurs in one of the parts. Case does not matter.
+func ContainsAllWords(parts []string, query string) bool {
 	text := strings.ToLower(strings.Join(parts, "\n"))
 	for word := range strings.FieldsSeq(strings.ToLower(query)) {
 		if !strings.Contains(text, word) {

@@ -21,13 +21,13 @@ type timestamp struct{ Text, Machine string }
 // At formats a date and time in the viewer's time zone.
 func (f frame) At(t time.Time) timestamp {
 	t = t.In(f.zone)
-	return timestamp{t.Format(dayLayout + ", 15:04"), t.Format(time.RFC3339)}
+	return timestamp{t.Format(DayLayout + ", 15:04"), t.Format(time.RFC3339)}
 }
 
 // Exactly is like At, with seconds.
 func (f frame) Exactly(t time.Time) timestamp {
 	t = t.In(f.zone)
-	return timestamp{t.Format(dayLayout + ", 15:04:05"), t.Format(time.RFC3339)}
+	return timestamp{t.Format(DayLayout + ", 15:04:05"), t.Format(time.RFC3339)}
 }
 
 // Clock is like At, without the date.
@@ -39,7 +39,7 @@ func (f frame) Clock(t time.Time) timestamp {
 // Day is like At, without the time of day.
 func (f frame) Day(t time.Time) timestamp {
 	t = t.In(f.zone)
-	return timestamp{t.Format(dayLayout), t.Format(time.DateOnly)}
+	return timestamp{t.Format(DayLayout), t.Format(time.DateOnly)}
 }
 
 // Lately formats t as a time of day if t is today, and as a date otherwise.
@@ -51,27 +51,29 @@ func (f frame) Lately(t time.Time) timestamp {
 }
 
 // State returns the label for an experiment's state, taking its schedule into account.
-func (f frame) State(e client.Experiment) label {
+func (f frame) State(e client.Experiment) Label {
 	switch active := e.State == experiment.StateRunning && !e.SwitchedOff; {
 	case active && e.End != nil && !f.Now.Before(*e.End):
-		return label{Class: "paused", Sign: "◷", Text: "ended"}
+		return Label{Class: "paused", Sign: "◷", Text: "ended"}
 	case active && e.Start != nil && f.Now.Before(*e.Start):
-		return label{Class: "draft", Sign: "◷", Text: "scheduled"}
+		return Label{Class: "draft", Sign: "◷", Text: "scheduled"}
 	}
-	return stateOf(e.State, e.SwitchedOff)
+	return StateOf(e.State, e.SwitchedOff)
 }
 
 // Since formats the time that has passed since t.
 func (f frame) Since(t time.Time) string { return words.CoarseDuration(f.Now.Sub(t)) }
 
-// differenceParam is the query parameter that, with the value "absolute", replaces lifts with differences.
-const differenceParam = "difference"
+// DifferenceParam is the query parameter that, with the value "absolute", replaces lifts with differences.
+const DifferenceParam = "difference"
 
-// wantsDifferences reports whether the URL asks for absolute differences instead of lifts.
-func (v *visit) wantsDifferences() bool { return v.r.URL.Query().Get(differenceParam) == "absolute" }
+// WantsDifferences reports whether the URL asks for absolute differences instead of lifts.
+func (v *Visit) WantsDifferences() bool {
+	return v.Request.URL.Query().Get(DifferenceParam) == "absolute"
+}
 
-// WantsDifferences is wantsDifferences for templates.
-func (f frame) WantsDifferences() bool { return f.visit.wantsDifferences() }
+// WantsDifferences is WantsDifferences for templates.
+func (f frame) WantsDifferences() bool { return f.visit.WantsDifferences() }
 
 func (f frame) formatTime(t time.Time) string { return f.At(t).Text }
 
@@ -82,5 +84,5 @@ func (f frame) DescribeRange(r content.DateRange, units string) string {
 
 // DescribePeriod describes a period under a kill switch, in the viewer's time zone.
 func (f frame) DescribePeriod(p experiment.KillSwitchPeriod) string {
-	return sentence(p.Describe(f.formatTime))
+	return Sentence(p.Describe(f.formatTime))
 }

@@ -13,23 +13,23 @@ import (
 
 // historyPage shows how an experiment's results developed over time.
 type historyPage struct {
-	pending // why the results are not shown yet
+	Pending // why the results are not shown yet
 	content.History
 
 	Experiment experimentPage // the title, the actions and the tabs
 
-	Dated  []note        // the notes that are marked in the charts
+	Dated  []Note        // the notes that are marked in the charts
 	Called content.Names // the display names of treatments and metrics
 	Asked  int           // the requested run, or 0 for the latest
 	Metric string        // the key of the selected metric
 	Names  []string      // the keys of all metrics
 	Split  string        // describes when a sample ratio mismatch began
 	Notes  []string
-	Charts []chart
+	Charts []Chart
 	Head   []historyCell   // the headings of the table of days
 	Lines  [][]historyCell // the rows of that table
 
-	AnalysisRows []analysisRow // the interim analyses of a group sequential test
+	AnalysisRows []AnalysisRow // the interim analyses of a group sequential test
 }
 
 // historyCell is a heading or a cell in the table of days.
@@ -39,12 +39,12 @@ type historyCell struct {
 	Header string // for a heading without File: the column's name in a download, if it differs from Text
 }
 
-func serveHistory(v *visit) error {
+func serveHistory(v *Visit) error {
 	e, unit, err := experimentWithUnit(v)
 	if err != nil {
 		return err
 	}
-	page := historyPage{Called: content.NamesOf(e.Definition), Metric: v.r.FormValue("metric"), Asked: v.requestedRun()}
+	page := historyPage{Called: content.NamesOf(e.Definition), Metric: v.Request.FormValue("metric"), Asked: v.RequestedRun()}
 	if page.Experiment, err = loadExperimentHead(v, e, historyTab); err != nil {
 		return err
 	}
@@ -54,35 +54,35 @@ func serveHistory(v *visit) error {
 	if page.Metric == "" {
 		page.Metric = mainMetric(e.Metrics)
 	}
-	q := content.HistoryQuery{TimeZone: v.zone.String(), Settings: content.Settings{Run: page.Asked}}
+	q := content.HistoryQuery{TimeZone: v.Zone.String(), Settings: content.Settings{Run: page.Asked}}
 	if len(e.Metrics) > 0 { // otherwise request all metrics: the two default metrics, or those of an earlier run
 		q.Metrics = []string{page.Metric}
 	}
 	for _, m := range e.Metrics {
 		page.Names = append(page.Names, m.Key)
 	}
-	notes, err := loadNotes(v.ctx, v, e.Key)
+	notes, err := loadNotes(v.Ctx, v, e.Key)
 	if err != nil {
 		return err
 	}
 	var history *content.History
-	page.pending, err = v.fetchResult(func(ctx context.Context, recompute bool) (resultAge, error) {
+	page.Pending, err = v.FetchResult(func(ctx context.Context, recompute bool) (ResultAge, error) {
 		q.Settings.Afresh = recompute
-		h, err := v.api.Reports().History(ctx, e.Key, q)
+		h, err := v.API.Reports().History(ctx, e.Key, q)
 		if err == nil {
-			history, v.missing = &h, h.Warnings
+			history, v.Missing = &h, h.Warnings
 		}
-		return resultAge{watermark: h.GeneratedAt, newerDataAt: h.NewerDataAt}, err
+		return ResultAge{Watermark: h.GeneratedAt, NewerDataAt: h.NewerDataAt}, err
 	})
 	if err != nil {
 		return err
 	}
 	if history != nil {
 		page.fill(*history, words.Plural(unit))
-		page.AnalysisRows = analysisRows(history.Analyses, page.Called, history.Alpha)
-		page.Dated = markCharts(page.Charts, notes, true)
+		page.AnalysisRows = AnalysisRows(history.Analyses, page.Called, history.Alpha)
+		page.Dated = MarkCharts(page.Charts, notes, true)
 	}
-	return v.showOrPart("history", "Time series of "+e.Title(), page)
+	return v.ShowOrPart("history", "Time series of "+e.Title(), page)
 }
 
 // mainMetric returns the key of the first goal, or else of the first metric.
@@ -117,7 +117,7 @@ func (p *historyPage) fill(h content.History, units string) {
 	}
 	p.Head = []historyCell{{Text: "Day"}}
 	for _, day := range h.Days {
-		p.Lines = append(p.Lines, []historyCell{{Text: dateText(day.Date)}})
+		p.Lines = append(p.Lines, []historyCell{{Text: DateText(day.Date)}})
 	}
 	p.addNewUnits(units)
 	p.Notes = append(p.Notes, h.Warnings...)
@@ -130,7 +130,7 @@ func (p *historyPage) fill(h content.History, units string) {
 			continue
 		}
 		if m.Problem != "" {
-			p.Notes = append(p.Notes, sentence(p.Called.Metric(m.Metric)+": "+m.Problem))
+			p.Notes = append(p.Notes, Sentence(p.Called.Metric(m.Metric)+": "+m.Problem))
 		}
 		if len(m.Days) > 0 {
 			p.addComparisons(m)
@@ -155,12 +155,12 @@ func (p *historyPage) addNewUnits(units string) {
 			mismatchDay = i
 		}
 	}
-	c := newChart("New "+units, func(v float64) string { return significant(v, 4) }, s, func(p content.SeriesPoint) float64 { return float64(p.Units) })
+	c := NewChart("New "+units, func(v float64) string { return Significant(v, 4) }, s, func(p content.SeriesPoint) float64 { return float64(p.Units) })
 	if c.Lines == nil || len(p.Days) < 2 {
 		return
 	}
 	if mismatchDay >= 0 {
-		c.Broke, c.Note = roundPixel((float64(mismatchDay)+.5)*chartWidth/float64(len(p.Days))), "⚠ sample ratio mismatch detected on "+dateText(p.SplitBroke)
+		c.Broke, c.Note = RoundPixel((float64(mismatchDay)+.5)*Width/float64(len(p.Days))), "⚠ sample ratio mismatch detected on "+DateText(p.SplitBroke)
 	}
 	p.Charts = append(p.Charts, c)
 }
@@ -181,16 +181,16 @@ func (p *historyPage) addComparisons(m content.MetricHistory) {
 		column := strings.ReplaceAll(subject+" against the control"+currency, "|", "/") // the headers of downloads are a released format
 		p.Head = append(p.Head,
 			historyCell{Text: name, File: column + "|Change in"}, historyCell{Text: words.ConfidenceInterval(p.Alpha), File: "Interval from|Interval to"})
-		t := trend{name: name, scale: scale, sequential: !p.FixedHorizon}
+		t := Trend{Name: name, Scale: scale, Sequential: !p.FixedHorizon}
 		for i, day := range m.Days {
 			effect := scale.Effect(*day.Results[j].Difference, *day.Results[j].Lift)
-			var row resultRow
-			row.setEffect(effect, day.Results[j].P, scale)
+			var row Row
+			row.SetEffect(effect, day.Results[j].P, scale)
 			f := row.File
 			p.Lines[i] = append(p.Lines[i], historyCell{Text: row.Change, File: f.Change + "|" + f.ChangeIn}, historyCell{Text: row.Interval, File: f.Low + "|" + f.High})
-			t.dates, t.effects = append(t.dates, day.Date), append(t.effects, effect)
+			t.Dates, t.Effects = append(t.Dates, day.Date), append(t.Effects, effect)
 		}
-		if c, ok := t.toChart(); ok {
+		if c, ok := t.ToChart(); ok {
 			p.Charts = slices.Insert(p.Charts, max(0, len(p.Charts)-1), c)
 		}
 	}

@@ -14,28 +14,28 @@ import (
 
 // holdoutPage shows the combined effect of all experiments in a domain.
 type holdoutPage struct {
-	pending // why the results are not shown yet
+	Pending // why the results are not shown yet
 	content.HoldoutQuery
 
 	Keys   []string // the keys of the experiments whose metrics can be used
-	Result *result
+	Result *Result
 }
 
 // Input returns the template data for one form input. The argument kind is the input's HTML type, such as "date".
-func (p holdoutPage) Input(name, label, value, kind string) field {
-	f := field{Name: name, Label: label, Value: value, Type: kind}
+func (p holdoutPage) Input(name, label, value, kind string) Field {
+	f := Field{Name: name, Label: label, Value: value, Type: kind}
 	if p.Field == name {
 		f.Problem = p.Problem
 	}
 	return f
 }
 
-func serveHoldoutResult(v *visit) error {
-	get := func(name string) string { return strings.TrimSpace(v.r.FormValue(name)) }
+func serveHoldoutResult(v *Visit) error {
+	get := func(name string) string { return strings.TrimSpace(v.Request.FormValue(name)) }
 	page := holdoutPage{HoldoutQuery: content.HoldoutQuery{
-		Domain: v.r.PathValue("key"), From: get("from"), To: get("to"), Experiment: get("experiment"), TimeZone: v.zone.String(),
+		Domain: v.Request.PathValue("key"), From: get("from"), To: get("to"), Experiment: get("experiment"), TimeZone: v.Zone.String(),
 	}}
-	experiments, err := v.api.Experiments(v.ctx, "")
+	experiments, err := v.API.Experiments(v.Ctx, "")
 	if err != nil {
 		return err
 	}
@@ -48,34 +48,34 @@ func serveHoldoutResult(v *visit) error {
 	slices.Sort(page.Keys)
 	unit := "user"
 	if source.Key != "" {
-		layer, err := v.api.Layer(v.ctx, source.Layer)
+		layer, err := v.API.Layer(v.Ctx, source.Layer)
 		if err != nil {
 			return err
 		}
 		unit = layer.UnitType
 	}
-	page.pending, err = v.fetchResult(func(ctx context.Context, recompute bool) (resultAge, error) {
+	page.Pending, err = v.FetchResult(func(ctx context.Context, recompute bool) (ResultAge, error) {
 		page.Afresh = recompute
-		r, err := v.api.Reports().Holdout(ctx, page.HoldoutQuery)
+		r, err := v.API.Reports().Holdout(ctx, page.HoldoutQuery)
 		if err == nil {
 			source.Treatments = []client.Arm{{Key: "holdout", Name: "Holdout"}, {Key: "experiments", Name: "With experiments"}}
 			if len(source.Metrics) == 0 {
 				source.Metrics = experiment.UsualMetrics()
 				source.Metrics[0].Name, source.Metrics[1].Name = "Buyers", "Sales"
 			}
-			v.missing = findMissingInReport(r)
-			page.Result = newNamedResult(r, source.Definition, unit, false)
+			v.Missing = FindMissingInReport(r)
+			page.Result = NewNamedResult(r, source.Definition, unit, false)
 			page.Result.Notes = append(page.Result.Notes, "This report includes all "+words.Plural(unit)+" from their first event, whether or not they are in an experiment.")
 		}
-		return ageOfReport(r), err
+		return AgeOfReport(r), err
 	})
-	switch file := get(downloadParam); {
+	switch file := get(DownloadParam); {
 	case err != nil:
 		return err
-	case page.Result != nil && isResultFile(file):
-		return v.sendSheet(file, page.Result.cells(""))
-	case get(partParam) == "brief":
-		return v.render(http.StatusOK, "holdout", "brief", "", page)
+	case page.Result != nil && IsResultFile(file):
+		return v.SendSheet(file, page.Result.Cells(""))
+	case get(PartParam) == "brief":
+		return v.Render(http.StatusOK, "holdout", "brief", "", page)
 	}
-	return v.showOrPart("holdout", "Holdout results for "+page.Domain, page)
+	return v.ShowOrPart("holdout", "Holdout results for "+page.Domain, page)
 }

@@ -13,31 +13,32 @@ import (
 	"github.com/xpd-platform/xpd/internal/words"
 )
 
-// launchSummary is what an author or an approver should check before an experiment starts.
-type launchSummary struct {
+// Summary is what an author or an approver should check before an experiment starts.
+type Summary struct {
 	Metrics  []metricSummary
 	Method   string // describes the statistical test
 	Warnings []string
 }
 
 // HasGuardrail reports whether any metric is a guardrail.
-func (s launchSummary) HasGuardrail() bool {
+func (s Summary) HasGuardrail() bool {
 	return slices.ContainsFunc(s.Metrics, func(m metricSummary) bool { return m.Role == "Guardrail" })
 }
 
 // metricSummary says what a metric measures and how it affects the decision.
 type metricSummary struct{ Role, Title, Measures, Effect string }
 
-// loadLaunchSummary is newLaunchSummary with warnings about events that xpd has not received.
-func loadLaunchSummary(ctx context.Context, v *visit, d experiment.Definition) *launchSummary {
-	s := newLaunchSummary(d)
+// LoadSummary is NewSummary with warnings about events that xpd has not received.
+func LoadSummary(ctx context.Context, v *Visit, d experiment.Definition) *Summary {
+	s := NewSummary(d)
 	s.Warnings = append(s.Warnings, unknownEvents(ctx, v, d.Metrics)...)
 	return s
 }
 
-func newLaunchSummary(d experiment.Definition) *launchSummary {
-	s := &launchSummary{Method: analysisMethod(d)}
-	s.Method += " The significance level is " + percent(d.Alpha()) + ", and cannot be changed during a run."
+// NewSummary summarizes the metrics and the analysis method of d. Unlike LoadSummary, it makes no API call.
+func NewSummary(d experiment.Definition) *Summary {
+	s := &Summary{Method: analysisMethod(d)}
+	s.Method += " The significance level is " + Percent(d.Alpha()) + ", and cannot be changed during a run."
 	for _, m := range d.Metrics {
 		s.Metrics = append(s.Metrics, summarizeMetric(m, len(d.Ramp) > 0))
 	}
@@ -47,7 +48,7 @@ func newLaunchSummary(d experiment.Definition) *launchSummary {
 		s.Warnings = append(s.Warnings, "There is no goal metric, so the result cannot name a winner.")
 	}
 	for _, w := range d.ValueWarnings() {
-		s.Warnings = append(s.Warnings, sentence(strings.TrimPrefix(w, "treatments: ")))
+		s.Warnings = append(s.Warnings, Sentence(strings.TrimPrefix(w, "treatments: ")))
 	}
 	return s
 }
@@ -59,11 +60,11 @@ func summarizeMetric(m experiment.Metric, ramped bool) metricSummary {
 	if m.LowerIsBetter {
 		better, worse = worse, better
 	}
-	s := metricSummary{Role: "Goal", Title: m.Title(), Measures: sentence(describeMetric(m)), Effect: better + " counts as a win."}
+	s := metricSummary{Role: "Goal", Title: m.Title(), Measures: Sentence(Describe(m)), Effect: better + " counts as a win."}
 	switch {
 	case m.Guardrail:
 		if m.Margin > 0 {
-			worse += " of more than " + percent(m.Margin)
+			worse += " of more than " + Percent(m.Margin)
 		}
 		s.Role, s.Effect = "Guardrail", worse+" counts as harm"
 		if m.OnHarm == experiment.OnHarmSwitchOff {
@@ -91,13 +92,13 @@ func analysisMethod(d experiment.Definition) string {
 
 // unknownEvents returns a warning for each event that a metric needs and that xpd has not received. The check is only
 // advisory, so a slow or failed request does not fail the page.
-func unknownEvents(ctx context.Context, v *visit, metrics []experiment.Metric) (warnings []string) {
+func unknownEvents(ctx context.Context, v *Visit, metrics []experiment.Metric) (warnings []string) {
 	if len(metrics) == 0 {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, budgetWithoutScript)
+	ctx, cancel := context.WithTimeout(ctx, BudgetWithoutScript)
 	defer cancel()
-	received, err := v.api.EventTypes(ctx)
+	received, err := v.API.EventTypes(ctx)
 	if err != nil {
 		return []string{"The event names could not be checked against the received events."}
 	}
@@ -122,24 +123,25 @@ func unknownEvents(ctx context.Context, v *visit, metrics []experiment.Metric) (
 	return warnings
 }
 
-// traffic converts the slots of a layer to shares of all units.
-type traffic struct {
+// Traffic converts the slots of a layer to shares of all units.
+type Traffic struct {
 	domain     string
 	enrollable float64 // the share of all units that are in the domain and not held out
 }
 
-func trafficOf(layer client.Layer, domains []experiment.Domain) traffic {
-	return traffic{layer.Domain, experiment.EnrollableShare(layer.Domain, domains)}
+// TrafficOf returns the Traffic of a layer. The argument domains lists all domains.
+func TrafficOf(layer client.Layer, domains []experiment.Domain) Traffic {
+	return Traffic{layer.Domain, experiment.EnrollableShare(layer.Domain, domains)}
 }
 
 // Of returns the share of all units that a number of the layer's slots have.
-func (t traffic) Of(slots int) string {
-	return percent(t.enrollable * float64(slots) / experiment.SlotCount)
+func (t Traffic) Of(slots int) string {
+	return Percent(t.enrollable * float64(slots) / experiment.SlotCount)
 }
 
 // At returns the share of all units that d enrolls at a time. Before a ramp begins, it returns the share of the first step.
-func (t traffic) At(d experiment.Definition, at time.Time) string {
-	slots := slotsIn(d.Slots)
+func (t Traffic) At(d experiment.Definition, at time.Time) string {
+	slots := SlotsIn(d.Slots)
 	for i, step := range d.Ramp {
 		if i == 0 || !step.At.After(at) {
 			slots = step.Slots
@@ -149,18 +151,18 @@ func (t traffic) At(d experiment.Definition, at time.Time) string {
 }
 
 // Limit explains that a domain or a holdout keeps some units out of the layer. It returns "" if the layer covers all units.
-func (t traffic) Limit() string {
+func (t Traffic) Limit() string {
 	switch {
 	case t.enrollable == 1:
 		return ""
 	case t.domain == "" || t.domain == experiment.EveryoneDomain:
-		return fmt.Sprintf("The holdout leaves %s of all units to the layer.", percent(t.enrollable))
+		return fmt.Sprintf("The holdout leaves %s of all units to the layer.", Percent(t.enrollable))
 	}
-	return fmt.Sprintf("The layer is in the domain %s, whose experiments can enroll %s of all units.", t.domain, percent(t.enrollable))
+	return fmt.Sprintf("The layer is in the domain %s, whose experiments can enroll %s of all units.", t.domain, Percent(t.enrollable))
 }
 
-// lastEnrolling returns the time at which e stopped, or now if e has not stopped.
-func lastEnrolling(e client.Experiment, now time.Time) time.Time {
+// LastEnrolling returns the time at which e stopped, or now if e has not stopped.
+func LastEnrolling(e client.Experiment, now time.Time) time.Time {
 	if e.Run != nil && e.Run.StoppedAt != nil {
 		return *e.Run.StoppedAt
 	}

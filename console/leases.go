@@ -2,21 +2,21 @@ package console
 
 import "net/http"
 
-func leasesPage(v *visit) error {
-	ctx, cancel := v.pageContext()
+func leasesPage(v *Visit) error {
+	ctx, cancel := v.PageContext()
 	defer cancel()
-	leases, err := v.api.Leases().List(ctx)
+	leases, err := v.API.Leases().List(ctx)
 	if err != nil {
 		return err
 	}
-	return v.show(http.StatusOK, "leases", "SDK leases", leases)
+	return v.Show(http.StatusOK, "leases", "SDK leases", leases)
 }
 
-func endLease(v *visit) error {
-	ctx, cancel := v.pageContext()
+func endLease(v *Visit) error {
+	ctx, cancel := v.PageContext()
 	defer cancel()
-	if err := v.api.Leases().End(ctx, v.posted("id")); err != nil {
+	if err := v.API.Leases().End(ctx, v.Posted("id")); err != nil {
 		return err
 	}
-	return v.redirect(Root + "leases")
+	return v.Redirect(Root + "leases")
 }

@@ -24,7 +24,7 @@ type lessonsPage struct {
 
 // lessonCount is the number of experiments with one outcome.
 type lessonCount struct {
-	Verdict label
+	Verdict Label
 	N       int
 	Share   string
 	Bar     float64 // the width of the share's bar
@@ -34,10 +34,10 @@ type lessonCount struct {
 // a year ago, or empty if the domain has changed since then.
 type holdoutLink struct{ Key, Share, From string }
 
-func serveLessons(v *visit) (err error) {
+func serveLessons(v *Visit) (err error) {
 	var page lessonsPage
-	since := v.c.Now().AddDate(-1, 0, 0)
-	experiments, err := v.api.Experiments(v.ctx, "")
+	since := v.Server.Now().AddDate(-1, 0, 0)
+	experiments, err := v.API.Experiments(v.Ctx, "")
 	if err != nil {
 		return err
 	}
@@ -49,20 +49,20 @@ func serveLessons(v *visit) (err error) {
 	}
 	slices.SortStableFunc(page.Rows, func(a, b summaryRow) int { return b.Run.StoppedAt.Compare(*a.Run.StoppedAt) })
 	page.countOutcomes()
-	domains, err := v.api.Targets().Domains(v.ctx)
+	domains, err := v.API.Targets().Domains(v.Ctx)
 	if err != nil {
 		return err
 	}
 	for _, d := range domains {
-		link := holdoutLink{Key: d.Key, Share: percent(float64(d.Holdout) / experiment.SlotCount)}
+		link := holdoutLink{Key: d.Key, Share: Percent(float64(d.Holdout) / experiment.SlotCount)}
 		if d.UpdatedAt.Before(since) {
-			link.From = since.In(v.zone).AddDate(0, 0, 1).Format(time.DateOnly)
+			link.From = since.In(v.Zone).AddDate(0, 0, 1).Format(time.DateOnly)
 		}
 		if d.Holdout > 0 {
 			page.Holdouts = append(page.Holdouts, link)
 		}
 	}
-	return v.showOrPart("lessons", "Last year's experiments", page)
+	return v.ShowOrPart("lessons", "Last year's experiments", page)
 }
 
 func (p *lessonsPage) countOutcomes() {
@@ -71,7 +71,7 @@ func (p *lessonsPage) countOutcomes() {
 		if row.Gist != nil {
 			counts[row.Gist.Outcome]++
 			p.Known++
-			if row.Gist.Outcome == content.OutcomeWon && len(harmedGuardrails(row.Gist)) > 0 {
+			if row.Gist.Outcome == content.OutcomeWon && len(HarmedGuardrails(row.Gist)) > 0 {
 				p.Harmful++
 			}
 		}
@@ -83,6 +83,6 @@ func (p *lessonsPage) countOutcomes() {
 	for _, outcome := range []content.Outcome{content.OutcomeWon, content.OutcomeLost, content.OutcomeEven, content.OutcomeOpen, content.OutcomeUntrusted} {
 		share := float64(counts[outcome]) / float64(max(1, p.Known))
 		ended := summaryRow{client.Experiment{Run: &client.Run{StoppedAt: &time.Time{}}}, &content.Gist{Outcome: outcome}}
-		p.Counts = append(p.Counts, lessonCount{ended.Verdict(), counts[outcome], percent(share), roundPixel(stepWidth * share)})
+		p.Counts = append(p.Counts, lessonCount{ended.Verdict(), counts[outcome], Percent(share), RoundPixel(StepWidth * share)})
 	}
 }

@@ -27,17 +27,17 @@ type resultLinks struct {
 	Problem string
 }
 
-func linksPage(v *visit) error {
-	return showLinks(v, http.StatusOK, resultLinks{Ended: v.r.URL.Query().Has("ended")})
+func linksPage(v *Visit) error {
+	return showLinks(v, http.StatusOK, resultLinks{Ended: v.Request.URL.Query().Has("ended")})
 }
 
-func showLinks(v *visit, status int, page resultLinks) (err error) {
-	ctx, cancel := v.pageContext()
+func showLinks(v *Visit, status int, page resultLinks) (err error) {
+	ctx, cancel := v.PageContext()
 	defer cancel()
-	if page.Experiment, err = v.api.Experiment(ctx, v.r.PathValue("key")); err != nil {
+	if page.Experiment, err = v.API.Experiment(ctx, v.Request.PathValue("key")); err != nil {
 		return err
 	}
-	if page.Links, err = v.api.Links().Of(ctx, page.Key); err != nil {
+	if page.Links, err = v.API.Links().Of(ctx, page.Key); err != nil {
 		return err
 	}
 	if page.Run != nil && page.Run.No > 1 {
@@ -45,26 +45,26 @@ func showLinks(v *visit, status int, page resultLinks) (err error) {
 			page.Runs = append(page.Runs, no)
 		}
 	}
-	return v.show(status, "links", "Share "+page.Title(), page)
+	return v.Show(status, "links", "Share "+page.Title(), page)
 }
 
-func changeLinks(v *visit) error {
-	ctx, cancel := v.pageContext()
+func changeLinks(v *Visit) error {
+	ctx, cancel := v.PageContext()
 	defer cancel()
-	key, links := v.r.PathValue("key"), v.api.Links()
-	if id := v.r.PostFormValue("end"); id != "" {
+	key, links := v.Request.PathValue("key"), v.API.Links()
+	if id := v.Request.PostFormValue("end"); id != "" {
 		err := links.End(ctx, key, id)
-		if p, ok := asProblem(err); err != nil && (!ok || p.Status != http.StatusNotFound) { // 404 means that the link was already revoked
+		if p, ok := AsProblem(err); err != nil && (!ok || p.Status != http.StatusNotFound) { // 404 means that the link was already revoked
 			return err
 		}
-		return v.redirect(Root + "experiments/" + url.PathEscape(key) + "/links?ended")
+		return v.Redirect(Root + "experiments/" + url.PathEscape(key) + "/links?ended")
 	}
-	days, _ := strconv.ParseInt(v.r.PostFormValue("days"), 10, 16) // the API rejects an expiry that is not in the future
-	page := resultLinks{For: v.r.PostFormValue("for"), Origin: originOf(v.r)}
-	link, err := links.Share(ctx, experiment.Link{Experiment: key, Run: v.requestedRun(), For: page.For, ExpiresAt: v.c.Now().Add(time.Duration(days) * 24 * time.Hour)})
-	if p, ok := asProblem(err); ok && p.Status == http.StatusUnprocessableEntity {
+	days, _ := strconv.ParseInt(v.Request.PostFormValue("days"), 10, 16) // the API rejects an expiry that is not in the future
+	page := resultLinks{For: v.Request.PostFormValue("for"), Origin: originOf(v.Request)}
+	link, err := links.Share(ctx, experiment.Link{Experiment: key, Run: v.RequestedRun(), For: page.For, ExpiresAt: v.Server.Now().Add(time.Duration(days) * 24 * time.Hour)})
+	if p, ok := AsProblem(err); ok && p.Status == http.StatusUnprocessableEntity {
 		subject := map[string]string{"experiment": "the experiment", "run": "the run", "for": "the recipient", "expires_at": "the expiry time"}
-		page.Problem = sentence(subject[p.Field] + " " + p.Detail)
+		page.Problem = Sentence(subject[p.Field] + " " + p.Detail)
 		return showLinks(v, p.Status, page)
 	}
 	if err != nil {
@@ -88,23 +88,23 @@ func originOf(r *http.Request) string {
 
 // serveSharedResult shows the results behind a share link. It calls the API with the viewer role without any sign-in,
 // so the link's secret must be the only part of the request that reaches the API.
-func serveSharedResult(v *visit) error {
-	v.w.Header().Set("X-Robots-Tag", "noindex, nofollow")
-	ctx := asLinkViewer(v.ctx)
-	secret := v.r.URL.Query().Get("link")
-	link, err := v.api.Links().Find(ctx, secret[:min(len(secret), 100)]) // real secrets are shorter
-	if p, ok := asProblem(err); ok && p.Status < http.StatusInternalServerError {
-		return errNoLink
+func serveSharedResult(v *Visit) error {
+	v.Writer.Header().Set("X-Robots-Tag", "noindex, nofollow")
+	ctx := asLinkViewer(v.Ctx)
+	secret := v.Request.URL.Query().Get("link")
+	link, err := v.API.Links().Find(ctx, secret[:min(len(secret), 100)]) // real secrets are shorter
+	if p, ok := AsProblem(err); ok && p.Status < http.StatusInternalServerError {
+		return ErrNoLink
 	}
 	if err != nil {
 		return err
 	}
-	page, err := loadSharedPage(ctx, v.api, link)
+	page, err := loadSharedPage(ctx, v.API, link)
 	if err != nil {
 		return err
 	}
-	page.pending, err = v.runWithin(v.timeBudget(), func(ctx context.Context) error {
-		r, err := v.api.ReportWith(asLinkViewer(ctx), page.Key, content.Settings{Run: link.Run})
+	page.Pending, err = v.RunWithin(v.TimeBudget(), func(ctx context.Context) error {
+		r, err := v.API.ReportWith(asLinkViewer(ctx), page.Key, content.Settings{Run: link.Run})
 		if err != nil {
 			return err
 		}
@@ -116,9 +116,9 @@ func serveSharedResult(v *visit) error {
 				periods[i].Author, periods[i].Reason = "", ""
 			}
 		}
-		v.missing = findMissingInReport(r)
-		v.noteAge(ageOfReport(r), r.GeneratedAt)
-		page.Result = newNamedResult(r, page.Definition, page.Unit, false)
+		v.Missing = FindMissingInReport(r)
+		v.NoteAge(AgeOfReport(r), r.GeneratedAt)
+		page.Result = NewNamedResult(r, page.Definition, page.Unit, false)
 		return nil
 	})
 	if err != nil {
@@ -127,7 +127,7 @@ func serveSharedResult(v *visit) error {
 	if r := page.Result; r != nil && !r.Report.MovedOut && r.Report.Watermark.Before(r.Report.GeneratedAt) {
 		page.ComputedAt, page.OutdatedAt = &r.Report.Watermark, r.Report.NewerDataAt
 	}
-	return v.showOrPart("experiment", page.Title(), page)
+	return v.ShowOrPart("experiment", page.Title(), page)
 }
 
 // asLinkViewer returns a context whose API calls have the viewer role.
@@ -144,7 +144,7 @@ func loadSharedPage(ctx context.Context, api *client.Client, link experiment.Lin
 	if err != nil {
 		return experimentPage{}, err
 	}
-	conclusion, err := loadConclusion(ctx, api, e, link.Run, false)
+	conclusion, err := LoadConclusion(ctx, api, e, link.Run, false)
 	if err != nil {
 		return experimentPage{}, err
 	}

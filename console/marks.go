@@ -8,19 +8,19 @@ import (
 	"github.com/xpd-platform/xpd/report/content"
 )
 
-// note is a note on an experiment. No is its number in charts, or 0 if the note has no date.
-type note struct {
+// Note is a note on an experiment. No is its number in charts, or 0 if the note has no date.
+type Note struct {
 	content.Note
 
 	No int
 }
 
 // Days formats the note's date or date range.
-func (n note) Days() string {
+func (n Note) Days() string {
 	if n.LastDay == "" || n.LastDay == n.FirstDay {
-		return dateText(n.FirstDay)
+		return DateText(n.FirstDay)
 	}
-	return dateText(n.FirstDay) + " to " + dateText(n.LastDay)
+	return DateText(n.FirstDay) + " to " + DateText(n.LastDay)
 }
 
 // chartMark highlights a note's date range in a chart.
@@ -32,7 +32,7 @@ type chartMark struct {
 
 // markNotes adds a mark for each dated note. If periodsEnd is true, each date in c.days is the end of its period, and
 // otherwise the start.
-func (c *chart) markNotes(notes []note, periodsEnd bool) {
+func (c *Chart) markNotes(notes []Note, periodsEnd bool) {
 	if len(c.days) == 0 {
 		return
 	}
@@ -43,15 +43,15 @@ func (c *chart) markNotes(notes []note, periodsEnd bool) {
 		}
 		return min(max(i, 0), len(c.days)-1)
 	}
-	width, dated := chartWidth/float64(len(c.days)), slices.Clone(notes)
-	slices.SortFunc(dated, func(a, b note) int { return a.No - b.No })
+	width, dated := Width/float64(len(c.days)), slices.Clone(notes)
+	slices.SortFunc(dated, func(a, b Note) int { return a.No - b.No })
 	for _, n := range dated {
 		last := cmp.Or(n.LastDay, n.FirstDay)
 		if n.No == 0 || last < c.days[0] || n.FirstDay > cmp.Or(c.lastDay, c.days[len(c.days)-1]) {
 			continue
 		}
 		from, to := float64(periodIndex(n.FirstDay)), float64(periodIndex(last)+1)
-		m := chartMark{roundPixel(from * width), roundPixel((to - from) * width), roundPixel(100 * (from + to) / 2 * width / chartWidth), significant(float64(n.No), 3)}
+		m := chartMark{RoundPixel(from * width), RoundPixel((to - from) * width), RoundPixel(100 * (from + to) / 2 * width / Width), Significant(float64(n.No), 3)}
 		// Merge labels that would overlap.
 		const minLabelGap = 6 // in percent of the chart's width
 		if i := slices.IndexFunc(c.Marks, func(o chartMark) bool {
@@ -63,13 +63,13 @@ func (c *chart) markNotes(notes []note, periodsEnd bool) {
 	}
 }
 
-// markCharts marks the notes in all charts, and returns the dated notes in date order. periodsEnd is true if the charts
+// MarkCharts marks the notes in all charts, and returns the dated notes in date order. periodsEnd is true if the charts
 // identify each period by its last day, and false if by its first day.
-func markCharts(charts []chart, notes []note, periodsEnd bool) []note {
+func MarkCharts(charts []Chart, notes []Note, periodsEnd bool) []Note {
 	for i := range charts {
 		charts[i].markNotes(notes, periodsEnd)
 	}
-	notes = slices.DeleteFunc(slices.Clone(notes), func(n note) bool { return n.No == 0 })
-	slices.SortFunc(notes, func(a, b note) int { return a.No - b.No })
+	notes = slices.DeleteFunc(slices.Clone(notes), func(n Note) bool { return n.No == 0 })
+	slices.SortFunc(notes, func(a, b Note) int { return a.No - b.No })
 	return notes
 }

@@ -12,9 +12,9 @@ import (
 	"github.com/xpd-platform/xpd/report/content"
 )
 
-// metricDraft holds the raw form input for a metric. Several forms use it.
-type metricDraft struct {
-	// These fields hold the text for the fields of experiment.Metric. Margin is in percent, and Role is a key of metricRoles.
+// Draft holds the raw form input for a metric. Several forms use it.
+type Draft struct {
+	// These fields hold the text for the fields of experiment.Metric. Margin is in percent, and Role is a key of Roles.
 	Key, Name, Kind, Event, Role, Margin                                     string
 	LowerIsBetter, SkipUnsigned                                              bool // SkipUnsigned excludes unsigned browser events
 	Steps, Per, FromHours, ToHours, Quantile, BaselineDays, Cap, CapQuantile string
@@ -27,14 +27,15 @@ type metricDraft struct {
 
 // The roles of metrics. The action that a guardrail takes when it detects harm follows the role after a colon.
 const (
-	roleGoal      = "goal"
+	RoleGoal      = "goal"
 	roleGuardrail = "guardrail"
 	roleObserved  = "observed"
 )
 
-func metricRoles() []option {
-	return []option{
-		{Key: roleGoal, Text: "goal"},
+// Roles returns the metric roles that the form offers.
+func Roles() []Option {
+	return []Option{
+		{Key: RoleGoal, Text: "goal"},
 		{Key: roleGuardrail, Text: "guardrail"},
 		{Key: roleGuardrail + ":" + string(experiment.OnHarmPause), Text: "guardrail, auto-pause"},
 		{Key: roleGuardrail + ":" + string(experiment.OnHarmSwitchOff), Text: "guardrail, kill switch"},
@@ -42,7 +43,8 @@ func metricRoles() []option {
 	}
 }
 
-func metricRole(m experiment.Metric) string {
+// RoleOf returns the key of the option in Roles that describes m.
+func RoleOf(m experiment.Metric) string {
 	switch {
 	case m.OnHarm != "":
 		return roleGuardrail + ":" + string(m.OnHarm)
@@ -51,35 +53,36 @@ func metricRole(m experiment.Metric) string {
 	case m.Observed:
 		return roleObserved
 	}
-	return roleGoal
+	return RoleGoal
 }
 
-func metricDraftOf(m experiment.Metric) metricDraft {
-	d := metricDraft{
-		Key: m.Key, Name: m.Name, Kind: string(m.Kind), Event: m.Event, Role: metricRole(m), LowerIsBetter: m.LowerIsBetter, SkipUnsigned: m.SkipUnsigned, Per: m.Per,
-		Margin:   numberText(math.Round(1e8*m.Margin) / 1e6), // in percent, rounded to hide floating-point error
-		Quantile: numberText(m.Quantile), CapQuantile: numberText(m.CapQuantile), BaselineDays: numberText(float64(m.BaselineDays)),
+// DraftOf converts a metric to form input.
+func DraftOf(m experiment.Metric) Draft {
+	d := Draft{
+		Key: m.Key, Name: m.Name, Kind: string(m.Kind), Event: m.Event, Role: RoleOf(m), LowerIsBetter: m.LowerIsBetter, SkipUnsigned: m.SkipUnsigned, Per: m.Per,
+		Margin:   NumberText(math.Round(1e8*m.Margin) / 1e6), // in percent, rounded to hide floating-point error
+		Quantile: NumberText(m.Quantile), CapQuantile: NumberText(m.CapQuantile), BaselineDays: NumberText(float64(m.BaselineDays)),
 		Shared: m.Shared, Version: m.SharedVersion,
 	}
 	if m.Steps != nil {
 		d.Steps = strings.Join(*m.Steps, ", ")
 	}
 	if m.Window != nil {
-		d.FromHours, d.ToHours = numberText(m.Window.FromHours), numberText(m.Window.ToHours)
+		d.FromHours, d.ToHours = NumberText(m.Window.FromHours), NumberText(m.Window.ToHours)
 	}
 	if m.Cap != nil {
-		d.Cap = numberText(*m.Cap)
+		d.Cap = NumberText(*m.Cap)
 	}
 	if m.Where != nil {
-		d.Where = valuesText(*m.Where)
+		d.Where = ValuesText(*m.Where)
 	}
 	return d
 }
 
-// readMetricDraft reads the inputs whose names start with prefix.
-func readMetricDraft(q url.Values, prefix string) metricDraft {
-	get := func(name string) string { return normalizeInput(q.Get(prefix + name)) }
-	d := metricDraft{
+// ReadDraft reads the inputs whose names start with prefix.
+func ReadDraft(q url.Values, prefix string) Draft {
+	get := func(name string) string { return NormalizeInput(q.Get(prefix + name)) }
+	d := Draft{
 		Key: get("key"), Name: get("name"), Kind: get("kind"), Event: get("event"), Role: get("role"), LowerIsBetter: q.Has(prefix + "lower_is_better"),
 		SkipUnsigned: q.Has(prefix + "skip_unsigned"), Shared: q.Has(prefix + "shared_version"),
 		Margin: get("margin"), Steps: get("steps"), Per: get("per"), FromHours: get("window.from_hours"), ToHours: get("window.to_hours"),
@@ -90,57 +93,57 @@ func readMetricDraft(q url.Values, prefix string) metricDraft {
 	return d
 }
 
-// metricFields returns the names of a metric's inputs, in page order.
-func metricFields() []string {
+// Fields returns the names of a metric's inputs, in page order.
+func Fields() []string {
 	return []string{
 		"name", "event", "kind", "role", "key", "margin", "steps", "per", "window.from_hours", "window.to_hours", "quantile", "baseline_days", "cap", "cap_quantile", "where",
 	}
 }
 
 // More reports whether the metric uses any advanced setting.
-func (m metricDraft) More() bool {
+func (m Draft) More() bool {
 	return m.SkipUnsigned || m.Steps+m.Per+m.FromHours+m.ToHours+m.Quantile+m.BaselineDays+m.Cap+m.CapQuantile+m.Where+m.Margin != ""
 }
 
-// toMetric converts the input to a metric. For a shared metric it sets only the role and the version, because the API
+// ToMetric converts the input to a metric. For a shared metric it sets only the role and the version, because the API
 // fills in the rest. Validation errors go to errs, under input names that start with the prefix field.
-func (m metricDraft) toMetric(errs problems, field string) experiment.Metric {
+func (m Draft) ToMetric(errs Problems, field string) experiment.Metric {
 	role, harm, _ := strings.Cut(m.Role, ":")
 	out := experiment.Metric{
-		Key: m.Key, Guardrail: role == roleGuardrail, OnHarm: experiment.OnHarm(harm), Observed: role == roleObserved, Margin: errs.parseNumber(field+"margin", m.Margin) / 100,
+		Key: m.Key, Guardrail: role == roleGuardrail, OnHarm: experiment.OnHarm(harm), Observed: role == roleObserved, Margin: errs.ParseNumber(field+"margin", m.Margin) / 100,
 	}
 	if m.Shared {
 		out.Shared, out.SharedVersion = true, cmp.Or(m.Newest, m.Version)
 		return out
 	}
-	out.Name, out.Kind, out.Event, out.Per = m.Name, experiment.MetricKind(m.Kind), keyFrom(m.Event), keyFrom(m.Per)
+	out.Name, out.Kind, out.Event, out.Per = m.Name, experiment.MetricKind(m.Kind), KeyFrom(m.Event), KeyFrom(m.Per)
 	out.LowerIsBetter, out.SkipUnsigned = m.LowerIsBetter, m.SkipUnsigned
-	out.Quantile, out.CapQuantile = errs.parseNumber(field+"quantile", m.Quantile), errs.parseNumber(field+"cap_quantile", m.CapQuantile)
-	out.BaselineDays = int(errs.parseInt(field+"baseline_days", m.BaselineDays))
+	out.Quantile, out.CapQuantile = errs.ParseNumber(field+"quantile", m.Quantile), errs.ParseNumber(field+"cap_quantile", m.CapQuantile)
+	out.BaselineDays = int(errs.ParseInt(field+"baseline_days", m.BaselineDays))
 	if out.Event == "" && out.Kind.Traits().Money {
 		out.Event = experiment.EventPurchase
 	}
 	if out.Event == "" {
 		errs[field+"event"] = "Enter the name of the event as your application sends it, such as purchase."
 	}
-	if steps := splitList(m.Steps); len(steps) > 0 {
+	if steps := SplitList(m.Steps); len(steps) > 0 {
 		out.Steps = (*experiment.Steps)(&steps)
 	}
 	if m.FromHours+m.ToHours != "" {
-		out.Window = &experiment.Window{FromHours: errs.parseNumber(field+"window.from_hours", m.FromHours), ToHours: errs.parseNumber(field+"window.to_hours", m.ToHours)}
+		out.Window = &experiment.Window{FromHours: errs.ParseNumber(field+"window.from_hours", m.FromHours), ToHours: errs.ParseNumber(field+"window.to_hours", m.ToHours)}
 	}
 	if m.Cap != "" {
-		out.Cap = new(errs.parseNumber(field+"cap", m.Cap))
-		if out.Kind.Traits().Money && m.Cap != numberText(*out.Cap) { // a value such as 500.00 is probably meant in major units
+		out.Cap = new(errs.ParseNumber(field+"cap", m.Cap))
+		if out.Kind.Traits().Money && m.Cap != NumberText(*out.Cap) { // a value such as 500.00 is probably meant in major units
 			errs[field+"cap"] = "Enter the amount in cents (minor units), using only digits: 50000 for 500.00."
 		}
 	}
-	out.Where = errs.parseFilter(field+"where", m.Where)
+	out.Where = errs.ParseFilter(field+"where", m.Where)
 	return out
 }
 
-// describeMetric describes a metric in one line. It mentions everything in which two definitions can differ.
-func describeMetric(m experiment.Metric) string {
+// Describe describes a metric in one line. It mentions everything in which two definitions can differ.
+func Describe(m experiment.Metric) string {
 	event := m.Event
 	if event != experiment.EventPurchase { // only "purchase" is known to be a noun
 		event = "“" + event + "” event"
@@ -150,13 +153,13 @@ func describeMetric(m experiment.Metric) string {
 		text += ", after " + strings.Join(*m.Steps, ", ")
 	}
 	if m.Cap != nil {
-		text += ", capped at " + numberText(*m.Cap)
+		text += ", capped at " + NumberText(*m.Cap)
 		if m.Kind.Traits().Money {
 			text += " cents (minor units)"
 		}
 	}
 	if m.CapQuantile != 0 {
-		text += ", capped at the quantile " + numberText(m.CapQuantile)
+		text += ", capped at the quantile " + NumberText(m.CapQuantile)
 	}
 	if m.LowerIsBetter {
 		text += "; lower is better"
@@ -164,10 +167,10 @@ func describeMetric(m experiment.Metric) string {
 	return text
 }
 
-// metricForm is the template data for the inputs of one metric.
-type metricForm struct {
-	metricDraft
-	*formErrors
+// Inputs is the template data for the inputs of one metric.
+type Inputs struct {
+	Draft
+	*Errors
 
 	At    string // the prefix of the inputs' names
 	Fixed bool   // the metric's key cannot be changed
@@ -179,21 +182,21 @@ type metricForm struct {
 }
 
 // Field returns the template data for one of the metric's inputs.
-func (f metricForm) Field(name, label, value, hint string) input {
+func (f Inputs) Field(name, label, value, hint string) Input {
 	return f.Input(f.At+name, label, value, hint)
 }
 
 // Kinds returns the metric kinds to choose from.
-func (metricForm) Kinds() []experiment.MetricTraits { return experiment.MetricKinds() }
+func (Inputs) Kinds() []experiment.MetricTraits { return experiment.MetricKinds() }
 
 // Roles returns the metric roles to choose from.
-func (metricForm) Roles() []option { return metricRoles() }
+func (Inputs) Roles() []Option { return Roles() }
 
 // Measures returns a one-line description of what m measures, for templates.
-func (metricForm) Measures(m experiment.Metric) string { return describeMetric(m) }
+func (Inputs) Measures(m experiment.Metric) string { return Describe(m) }
 
 // Open reports whether the advanced settings are expanded.
-func (f metricForm) Open() bool {
-	advanced := metricFields()[4:] // the first four inputs are always visible
+func (f Inputs) Open() bool {
+	advanced := Fields()[4:] // the first four inputs are always visible
 	return f.More() || slices.ContainsFunc(advanced, func(name string) bool { return f.Problems[f.At+name] != "" })
 }

@@ -25,7 +25,7 @@ type modelRow struct {
 	client.Model
 
 	Kind     modelKind
-	Label    label
+	Label    Label
 	Versions []versionRow // the serving version comes first
 }
 
@@ -39,7 +39,7 @@ type versionRow struct {
 }
 
 func newModelRow(m client.Model) modelRow {
-	row := modelRow{Model: m, Kind: modelKind{Title: m.Settings.Kind}, Label: label{Class: "", Sign: "…", Text: m.State}}
+	row := modelRow{Model: m, Kind: modelKind{Title: m.Settings.Kind}, Label: Label{Class: "", Sign: "…", Text: m.State}}
 	for _, kind := range modelKinds() {
 		if kind.Key == m.Settings.Kind {
 			row.Kind = kind
@@ -47,11 +47,11 @@ func newModelRow(m client.Model) modelRow {
 	}
 	switch m.State {
 	case "serving":
-		row.Label = label{Class: "ok", Sign: "✓", Text: m.State}
+		row.Label = Label{Class: "ok", Sign: "✓", Text: m.State}
 	case "held":
-		row.Label = label{Class: "paused", Sign: "‖", Text: m.State}
+		row.Label = Label{Class: "paused", Sign: "‖", Text: m.State}
 	case "failing":
-		row.Label = label{Class: "critical", Sign: "⚠", Text: m.State}
+		row.Label = Label{Class: "critical", Sign: "⚠", Text: m.State}
 	}
 	for _, v := range []*client.ModelVersion{m.Serving, m.Other} {
 		if v == nil {
@@ -66,10 +66,10 @@ func newModelRow(m client.Model) modelRow {
 	return row
 }
 
-func showModels(v *visit, status int, problem string) error {
-	ctx, cancel := v.pageContext()
+func showModels(v *Visit, status int, problem string) error {
+	ctx, cancel := v.PageContext()
 	defer cancel()
-	models := v.api.Models()
+	models := v.API.Models()
 	stored, err := models.List(ctx)
 	if err != nil {
 		return err
@@ -80,7 +80,7 @@ func showModels(v *visit, status int, problem string) error {
 	}
 	page := struct {
 		Models  []modelRow
-		Rules   []option
+		Rules   []Option
 		Kinds   []modelKind // the kinds that have no model of the same name yet
 		Problem string
 	}{Problem: problem}
@@ -94,60 +94,60 @@ func showModels(v *visit, status int, problem string) error {
 		}
 	}
 	for _, r := range rules {
-		page.Rules = append(page.Rules, option{Key: r.Name, Text: recommend.SayRule(r)})
+		page.Rules = append(page.Rules, Option{Key: r.Name, Text: recommend.SayRule(r)})
 	}
-	return v.show(status, "models", "Models", page)
+	return v.Show(status, "models", "Models", page)
 }
 
 // addModel creates a model that is named after its kind. It leaves the model unchanged if another user has created it
 // in the meantime.
-func addModel(v *visit) error {
-	models, name := v.api.Models(), v.r.PostFormValue("kind")
+func addModel(v *Visit) error {
+	models, name := v.API.Models(), v.Request.PostFormValue("kind")
 	if name == "" {
-		return errNoPage
+		return ErrNoPage
 	}
-	_, err := models.Get(v.ctx, name)
-	if p, isProblem := asProblem(err); isProblem && p.Status == http.StatusNotFound {
-		_, err = models.Apply(v.ctx, name, client.ModelSettings{})
+	_, err := models.Get(v.Ctx, name)
+	if p, isProblem := AsProblem(err); isProblem && p.Status == http.StatusNotFound {
+		_, err = models.Apply(v.Ctx, name, client.ModelSettings{})
 	}
 	return afterModelChange(v, name, err, showModels)
 }
 
 // afterModelChange responds to a form whose API call for the model name returned err. For a validation error, it calls show
 // with the HTTP status and the message.
-func afterModelChange(v *visit, name string, err error, show func(*visit, int, string) error) error {
-	if p, isProblem := asProblem(err); isProblem && p.Status == http.StatusUnprocessableEntity {
+func afterModelChange(v *Visit, name string, err error, show func(*Visit, int, string) error) error {
+	if p, isProblem := AsProblem(err); isProblem && p.Status == http.StatusUnprocessableEntity {
 		return show(v, p.Status, "Nothing was changed: the "+p.Field+" "+p.Detail)
 	} else if err != nil {
 		return err
 	}
-	return v.redirect(Root + "models/" + url.PathEscape(name) + "?done=changed")
+	return v.Redirect(Root + "models/" + url.PathEscape(name) + "?done=changed")
 }
 
-func showModel(v *visit, status int, problem string) error {
-	ctx, cancel := v.pageContext()
+func showModel(v *Visit, status int, problem string) error {
+	ctx, cancel := v.PageContext()
 	defer cancel()
-	m, err := v.api.Models().Get(ctx, v.r.PathValue("name"))
+	m, err := v.API.Models().Get(ctx, v.Request.PathValue("name"))
 	if err != nil {
 		return err
 	}
-	return v.show(status, "model", m.Name, struct {
+	return v.Show(status, "model", m.Name, struct {
 		modelRow
 
 		Problem string
 	}{newModelRow(m), problem})
 }
 
-func changeModel(v *visit) error {
-	models, name := v.api.Models(), v.r.PathValue("name")
-	version, err := strconv.Atoi(v.r.PostFormValue("serve"))
+func changeModel(v *Visit) error {
+	models, name := v.API.Models(), v.Request.PathValue("name")
+	version, err := strconv.Atoi(v.Request.PostFormValue("serve"))
 	switch {
-	case v.r.PostFormValue("do") == "train":
-		_, err = models.Train(v.ctx, name)
+	case v.Request.PostFormValue("do") == "train":
+		_, err = models.Train(v.Ctx, name)
 	case err != nil:
-		return errNoPage
+		return ErrNoPage
 	default:
-		_, err = models.Serve(v.ctx, name, version)
+		_, err = models.Serve(v.Ctx, name, version)
 	}
 	return afterModelChange(v, name, err, showModel)
 }

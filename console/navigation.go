@@ -7,8 +7,8 @@ import (
 	"github.com/xpd-platform/xpd/internal/access"
 )
 
-// manualURL is the URL path prefix of the manual, which needs no sign-in.
-const manualURL = "/docs/"
+// ManualURL is the URL path prefix of the manual, which needs no sign-in.
+const ManualURL = "/docs/"
 
 // consoleManual is the page of the manual for console pages that have no page of their own.
 const consoleManual = "experiments/console.md"
@@ -23,13 +23,13 @@ type navSection struct {
 type navPage struct {
 	Path, Name string
 	Roles      []access.Role // the entry is shown to viewers who have any of these roles
-	Manual     string        // the page of the manual, relative to manualURL
+	Manual     string        // the page of the manual, relative to ManualURL
 	Also       []string      // other paths that belong to the entry
 }
 
 func navSections() []navSection {
 	var (
-		readers   = readerRoles()
+		readers   = ReaderRoles()
 		editors   = []access.Role{access.RoleExperimenter}
 		operators = []access.Role{access.RoleExperimenter, access.RoleDBA}
 		dbas      = []access.Role{access.RoleDBA}
@@ -78,28 +78,28 @@ func navSections() []navSection {
 
 // navigation holds the links at the top of a page.
 type navigation struct {
-	Sections []link
-	Pages    []link // the pages of the current section; empty on the page of a single object, which has breadcrumbs
+	Sections []Link
+	Pages    []Link // the pages of the current section; empty on the page of a single object, which has breadcrumbs
 	Manual   string // the URL of the manual's page about the current page
 }
 
 // navigation returns the links that the viewer may follow.
-func (v *visit) navigation() navigation {
-	path, sections := strings.TrimPrefix(v.r.URL.Path, Root), navSections()
+func (v *Visit) navigation() navigation {
+	path, sections := strings.TrimPrefix(v.Request.URL.Path, Root), navSections()
 	current := navPageOf(sections, path)
-	out := navigation{Manual: manualURL + current.Manual}
+	out := navigation{Manual: ManualURL + current.Manual}
 	for _, s := range sections {
-		var pages []link
+		var pages []Link
 		for _, p := range s.Pages {
-			if v.may(p.Roles...) {
-				pages = append(pages, link{Path: p.Path, Name: p.Name, Current: p.Path == current.Path})
+			if v.May(p.Roles...) {
+				pages = append(pages, Link{Path: p.Path, Name: p.Name, Current: p.Path == current.Path})
 			}
 		}
 		if len(pages) == 0 {
 			continue
 		}
 		isCurrent := slices.ContainsFunc(s.Pages, func(p navPage) bool { return p.Path == current.Path })
-		out.Sections = append(out.Sections, link{Path: pages[0].Path, Name: s.Name, Current: isCurrent})
+		out.Sections = append(out.Sections, Link{Path: pages[0].Path, Name: s.Name, Current: isCurrent})
 		if isCurrent && len(pages) > 1 && (path == current.Path || path == "overview") {
 			out.Pages = pages
 		}
@@ -123,4 +123,4 @@ func navPageOf(sections []navSection, path string) navPage {
 }
 
 // May reports whether the viewer has any of the given roles.
-func (f frame) May(roles ...access.Role) bool { return f.visit.may(roles...) }
+func (f frame) May(roles ...access.Role) bool { return f.visit.May(roles...) }

@@ -12,7 +12,7 @@ import (
 
 // overlap is something that several experiments share, such as a layer, a parameter or a goal.
 type overlap struct {
-	What  label    // the shared object
+	What  Label    // the shared object
 	Keys  []string // the keys of the experiments that share it
 	More  int      // the number of experiments that Keys omits
 	Means string   // the consequence of the overlap
@@ -39,38 +39,38 @@ func findOverlaps(rows []summaryRow, layers []client.Layer) (out []overlap) {
 			pairs[strings.Join(pair, " ")] = pair
 		}
 		if others := slices.DeleteFunc(slices.Clone(s.Gist.Overlaps), func(key string) bool { return layerOf[key] == "" }); len(others) > 0 {
-			overlaps = append(overlaps, newOverlap(label{Class: "none", Sign: "∩", Text: "Units of " + s.Title()}, others, "Some of its units are also in these experiments."))
+			overlaps = append(overlaps, newOverlap(Label{Class: "none", Sign: "∩", Text: "Units of " + s.Title()}, others, "Some of its units are also in these experiments."))
 		}
 	}
-	group := func(by map[string][]string, describe func(name string, keys []string) (label, string)) {
+	group := func(by map[string][]string, describe func(name string, keys []string) (Label, string)) {
 		for _, name := range slices.Sorted(maps.Keys(by)) {
 			if shared, consequence := describe(name, by[name]); len(by[name]) > 1 && consequence != "" {
 				out = append(out, newOverlap(shared, by[name], consequence))
 			}
 		}
 	}
-	group(pairs, func(string, []string) (label, string) {
-		return label{Class: "bad", Sign: "⚠", Text: "Interaction effect"},
+	group(pairs, func(string, []string) (Label, string) {
+		return Label{Class: "bad", Sign: "⚠", Text: "Interaction effect"},
 			"The effect of one experiment depends on the treatment in the other. Run them in one layer, or as factors of one experiment."
 	})
-	group(values, func(parameter string, keys []string) (label, string) {
+	group(values, func(parameter string, keys []string) (Label, string) {
 		if !slices.ContainsFunc(keys, func(key string) bool { return layerOf[key] != layerOf[keys[0]] }) {
-			return label{}, ""
+			return Label{}, ""
 		}
 		unit, name, _ := strings.Cut(parameter, " ")
-		return label{Class: "warning", Sign: "!", Text: "Parameter " + name},
-			sentenceCase(words.Plural(unit)) + " who are in several of these experiments get the value from only one, and are not counted in the others."
+		return Label{Class: "warning", Sign: "!", Text: "Parameter " + name},
+			SentenceCase(words.Plural(unit)) + " who are in several of these experiments get the value from only one, and are not counted in the others."
 	})
-	group(inLayer, func(name string, _ []string) (label, string) {
-		return label{Class: "none", Sign: "▤", Text: "Layer " + name}, "These experiments share the layer's traffic and are mutually exclusive."
+	group(inLayer, func(name string, _ []string) (Label, string) {
+		return Label{Class: "none", Sign: "▤", Text: "Layer " + name}, "These experiments share the layer's traffic and are mutually exclusive."
 	})
-	group(goals, func(name string, _ []string) (label, string) {
-		return label{Class: "none", Sign: "◎", Text: "Goal " + name}, "These experiments have the same first goal, so their effects on it may not add up."
+	group(goals, func(name string, _ []string) (Label, string) {
+		return Label{Class: "none", Sign: "◎", Text: "Goal " + name}, "These experiments have the same first goal, so their effects on it may not add up."
 	})
 	return append(out, overlaps...)
 }
 
-func newOverlap(shared label, keys []string, consequence string) overlap {
+func newOverlap(shared Label, keys []string, consequence string) overlap {
 	const maxKeys = 8 // limits the length of a table cell
 	return overlap{shared, keys[:min(maxKeys, len(keys))], max(0, len(keys)-maxKeys), consequence}
 }

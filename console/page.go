@@ -19,17 +19,17 @@ import (
 	"github.com/xpd-platform/xpd/console/internal/localtime"
 )
 
-// pages maps page names to their templates.
-type pages map[string]*template.Template
+// Templates maps page names to their templates.
+type Templates map[string]*template.Template
 
-// parsePages parses each page's template in the directory pages together with the shared layout. It panics if a template is invalid.
-func parsePages(pageFiles embed.FS, funcs template.FuncMap) pages {
+// ParseTemplates parses each page's template in the directory pages together with the shared layout. It panics if a template is invalid.
+func ParseTemplates(pageFiles embed.FS, funcs template.FuncMap) Templates {
 	shared := template.Must(template.New("").Funcs(funcs).ParseFS(pageFiles, "pages/frame.html", "pages/*parts.html"))
 	names, err := pageFiles.ReadDir("pages")
 	if err != nil {
 		panic(err) // the files are embedded
 	}
-	parsed := pages{}
+	parsed := Templates{}
 	for _, file := range names {
 		name := file.Name()[:len(file.Name())-len(path.Ext(file.Name()))]
 		parsed[name] = template.Must(template.Must(shared.Clone()).ParseFS(pageFiles, "pages/"+file.Name()))
@@ -52,52 +52,52 @@ type frame struct {
 	Data   any
 
 	zone  *time.Location
-	visit *visit
+	visit *Visit
 }
 
-// show renders a full page with the given HTTP status. The argument name is the template file in pages/, without its extension.
-func (v *visit) show(status int, name, title string, data any) error {
-	return v.render(status, name, "frame", title, data)
+// Show renders a full page with the given HTTP status. The argument name is the template file in pages/, without its extension.
+func (v *Visit) Show(status int, name, title string, data any) error {
+	return v.Render(status, name, "frame", title, data)
 }
 
-// fragment renders an HTML fragment that the script inserts into a page.
-func (v *visit) fragment(name string, data any) error {
-	return v.render(http.StatusOK, name, "main", "", data)
+// Fragment renders an HTML fragment that the script inserts into a page.
+func (v *Visit) Fragment(name string, data any) error {
+	return v.Render(http.StatusOK, name, "main", "", data)
 }
 
-// render executes the template named by part, from the templates of the page named by name. If the request is for a
-// download, render sends one of the page's tables instead of the page.
-func (v *visit) render(status int, name, part, title string, data any) error {
+// Render executes the template named by part, from the templates of the page named by name. If the request is for a
+// download, Render sends one of the page's tables instead of the page.
+func (v *Visit) Render(status int, name, part, title string, data any) error {
 	f := frame{
-		Title: title, Nav: v.navigation(), Done: doneText(v.r.URL.Query().Get("done")), Form: v.csrfToken,
-		SignIn: v.hasSession() && name != "sign-in", Who: v.name,
-		Zone: v.zone.String(), Wanted: browserZoneName(v.r), Again: v.mayReload(), Now: v.c.Now().In(v.zone), Data: data, zone: v.zone, visit: v,
+		Title: title, Nav: v.navigation(), Done: doneText(v.Request.URL.Query().Get("done")), Form: v.CSRFToken,
+		SignIn: v.hasSession() && name != "sign-in", Who: v.Name,
+		Zone: v.Zone.String(), Wanted: browserZoneName(v.Request), Again: v.mayReload(), Now: v.Server.Now().In(v.Zone), Data: data, zone: v.Zone, visit: v,
 	}
 	var b bytes.Buffer
-	if err := v.c.pages[name].ExecuteTemplate(&b, part, f); err != nil {
+	if err := v.Server.pages[name].ExecuteTemplate(&b, part, f); err != nil {
 		return fmt.Errorf("render page %s: %w", name, err)
 	}
 	page := b.Bytes()
-	if v.r.Method == http.MethodGet && status == http.StatusOK {
-		if file := v.r.URL.Query().Get(downloadParam); file != "" {
+	if v.Request.Method == http.MethodGet && status == http.StatusOK {
+		if file := v.Request.URL.Query().Get(DownloadParam); file != "" {
 			return v.sendTable(page, file)
 		}
 		var err error
-		if page, err = rewriteTables(page, tableTools{page: pageOf(*v.r.URL), from: *v.r.URL}.write); err != nil {
+		if page, err = Rewrite(page, Tools{Page: pageOf(*v.Request.URL), From: *v.Request.URL}.Write); err != nil {
 			return fmt.Errorf("render page %s: %w", name, err)
 		}
 	}
-	page = localtime.Rewrite(page, v.zone)
-	v.w.Header().Set("Content-Type", "text/html; charset=utf-8")
-	v.w.Header().Set("Content-Length", strconv.Itoa(len(page)))
-	v.w.WriteHeader(status)
-	_, _ = v.w.Write(page) // a write fails only if the client has disconnected
+	page = localtime.Rewrite(page, v.Zone)
+	v.Writer.Header().Set("Content-Type", "text/html; charset=utf-8")
+	v.Writer.Header().Set("Content-Length", strconv.Itoa(len(page)))
+	v.Writer.WriteHeader(status)
+	_, _ = v.Writer.Write(page) // a write fails only if the client has disconnected
 	return nil
 }
 
 // browserZoneName returns the time zone name from the cookie that the script sets, or "".
 func browserZoneName(r *http.Request) string {
-	name, err := url.QueryUnescape(cookieValue(r, zoneCookie))
+	name, err := url.QueryUnescape(CookieValue(r, zoneCookie))
 	if err != nil {
 		return ""
 	}
@@ -112,8 +112,8 @@ func loadZone(name string, fallback *time.Location) *time.Location {
 	return fallback
 }
 
-// staticAssets maps file names to the embedded static files.
-type staticAssets map[string]staticFile
+// StaticAssets maps file names to the embedded static files.
+type StaticAssets map[string]staticFile
 
 type staticFile struct {
 	media   string // the MIME type
@@ -121,13 +121,13 @@ type staticFile struct {
 	version string // a hash of the content
 }
 
-// newStaticAssets reads the files of the directory static.
-func newStaticAssets(staticFiles embed.FS) staticAssets {
+// NewStaticAssets reads the files of the directory static.
+func NewStaticAssets(staticFiles embed.FS) StaticAssets {
 	names, err := staticFiles.ReadDir("static")
 	if err != nil {
 		panic(err) // the files are embedded
 	}
-	assets := staticAssets{}
+	assets := StaticAssets{}
 	for _, file := range names {
 		content, err := staticFiles.ReadFile("static/" + file.Name())
 		if err != nil {
@@ -139,8 +139,8 @@ func newStaticAssets(staticFiles embed.FS) staticAssets {
 	return assets
 }
 
-// url returns a file's URL with a content hash, because browsers cache the files indefinitely.
-func (s staticAssets) url(name string) (string, error) {
+// URL returns a file's URL with a content hash, because browsers cache the files indefinitely.
+func (s StaticAssets) URL(name string) (string, error) {
 	f, ok := s[name]
 	if !ok {
 		return "", fmt.Errorf("static file %s does not exist", name)
@@ -148,13 +148,13 @@ func (s staticAssets) url(name string) (string, error) {
 	return Root + "static/" + name + "?v=" + f.version, nil
 }
 
-// stylesheets returns the URLs of all stylesheets. console.css is first, because the other files override its rules.
-func (s staticAssets) stylesheets() ([]string, error) {
+// Stylesheets returns the URLs of all stylesheets. console.css is first, because the other files override its rules.
+func (s StaticAssets) Stylesheets() ([]string, error) {
 	const base = "console.css"
 	names := slices.DeleteFunc(slices.Sorted(maps.Keys(s)), func(name string) bool { return path.Ext(name) != ".css" || name == base })
 	var urls []string
 	for _, name := range append([]string{base}, names...) {
-		address, err := s.url(name)
+		address, err := s.URL(name)
 		if err != nil {
 			return nil, err
 		}
@@ -163,7 +163,8 @@ func (s staticAssets) stylesheets() ([]string, error) {
 	return urls, nil
 }
 
-func (s staticAssets) serve(w http.ResponseWriter, r *http.Request) {
+// Serve sends the file that the path value "file" names.
+func (s StaticAssets) Serve(w http.ResponseWriter, r *http.Request) {
 	f, ok := s[r.PathValue("file")]
 	if !ok {
 		http.NotFound(w, r)

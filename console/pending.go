@@ -15,46 +15,47 @@ import (
 	"github.com/xpd-platform/xpd/client"
 )
 
+// The query parameters of pages that wait for results.
 const (
-	partParam = "part" // set by the console's browser script to request only the slow part of a page
-	waitParam = "wait" // requests the whole page, however long it takes
+	PartParam = "part" // set by the console's browser script to request only the slow part of a page
+	WaitParam = "wait" // requests the whole page, however long it takes
 	pollParam = "poll" // counts the requests of a page that is waiting for results
 )
 
 // How long a page waits for results. A computation continues when a page stops waiting for it.
 const (
-	budgetWithScript    = 80 * time.Millisecond // if the script can fetch the results afterwards
-	budgetWithoutScript = 2 * time.Second       // for optional content that the user would have to reload the page for
+	BudgetWithScript    = 80 * time.Millisecond // if the script can fetch the results afterwards
+	BudgetWithoutScript = 2 * time.Second       // for optional content that the user would have to reload the page for
 
 	// Each poll waits pollBudget longer than the previous poll. The API does not store a small result, so even on a busy
 	// host, one request must eventually last for a whole computation.
 	pollBudget = 3 * time.Second
-	fullBudget = reportTimeout - 5*time.Second // leaves time for the rest of the page
+	fullBudget = ReportTimeout - 5*time.Second // leaves time for the rest of the page
 )
 
-// errStillComputing means that the results for a download were not ready in time.
-var errStillComputing = errors.New("the computation continues in the background: reload this page to download the file")
+// ErrStillComputing means that the results for a download were not ready in time.
+var ErrStillComputing = errors.New("the computation continues in the background: reload this page to download the file")
 
-// timeBudget returns how long the page may wait for results. The time zone cookie shows that the script is running,
+// TimeBudget returns how long the page may wait for results. The time zone cookie shows that the script is running,
 // because only the script sets it.
-func (v *visit) timeBudget() time.Duration {
-	switch q := v.r.URL.Query(); {
-	case q.Has(waitParam), q.Has(downloadParam):
+func (v *Visit) TimeBudget() time.Duration {
+	switch q := v.Request.URL.Query(); {
+	case q.Has(WaitParam), q.Has(DownloadParam):
 		return fullBudget
-	case q.Has(partParam), q.Has(pollParam), browserZoneName(v.r) == "":
+	case q.Has(PartParam), q.Has(pollParam), browserZoneName(v.Request) == "":
 		return min(fullBudget, pollBudget*time.Duration(max(1, v.countPolls())))
 	}
-	return budgetWithScript
+	return BudgetWithScript
 }
 
 // countPolls returns how often the page has polled for its results, including this request.
-func (v *visit) countPolls() int {
-	n, _ := strconv.ParseUint(v.r.URL.Query().Get(pollParam), 10, 8) // an invalid number gives 0, and a large number 255
+func (v *Visit) countPolls() int {
+	n, _ := strconv.ParseUint(v.Request.URL.Query().Get(pollParam), 10, 8) // an invalid number gives 0, and a large number 255
 	return int(n)
 }
 
-// pending explains why a page has no results yet, or how old its results are. The template "pending" renders it.
-type pending struct {
+// Pending explains why a page has no results yet, or how old its results are. The template "pending" renders it.
+type Pending struct {
 	Late     bool   // the results are being computed
 	Progress string // the progress of that computation, if it is known
 	Problem  string // why the results cannot be computed
@@ -65,55 +66,55 @@ type pending struct {
 	ResultID   string     // the value of recomputeParam that replaces the stored result; empty if the viewer cannot
 }
 
-func (p pending) isLate() bool { return p.Late }
+func (p Pending) isLate() bool { return p.Late }
 
-// runWithin runs a slow query with a timeout. It converts timeouts and invalid queries to a pending, and returns only
+// RunWithin runs a slow query with a timeout. It converts timeouts and invalid queries to a Pending, and returns only
 // the errors that fail the whole page.
-func (v *visit) runWithin(timeout time.Duration, query func(context.Context) error) (pending, error) {
-	ctx, cancel := context.WithTimeout(v.ctx, timeout)
+func (v *Visit) RunWithin(timeout time.Duration, query func(context.Context) error) (Pending, error) {
+	ctx, cancel := context.WithTimeout(v.Ctx, timeout)
 	defer cancel()
 	err := query(ctx)
-	p, isProblem := asProblem(err)
+	p, isProblem := AsProblem(err)
 	switch {
 	case err == nil:
-		return pending{}, nil
-	case ctx.Err() != nil && v.r.URL.Query().Has(downloadParam):
-		return pending{}, errStillComputing
+		return Pending{}, nil
+	case ctx.Err() != nil && v.Request.URL.Query().Has(DownloadParam):
+		return Pending{}, ErrStillComputing
 	case isProblem && p.Type == client.ProblemComputing:
 		progress, _, _ := strings.Cut(p.Detail, ";") // the rest is advice for API clients
-		return pending{Late: true, Progress: progress}, nil
+		return Pending{Late: true, Progress: progress}, nil
 	case ctx.Err() != nil:
-		return pending{Late: true}, nil
+		return Pending{Late: true}, nil
 	case isProblem && p.Status == http.StatusUnprocessableEntity:
 		subject := ""
 		if verb, _, _ := strings.Cut(p.Detail, " "); p.Field == "experiment" && (verb == "has" || verb == "is") {
 			subject = "the experiment "
 		}
-		return pending{Problem: sentence(subject + p.Detail), Field: p.Field}, nil
+		return Pending{Problem: Sentence(subject + p.Detail), Field: p.Field}, nil
 	}
-	return pending{}, err
+	return Pending{}, err
 }
 
-// showOrPart renders a page, or only its template "part" if the script requests that.
-func (v *visit) showOrPart(name, title string, data any) error {
-	if v.r.URL.Query().Has(partParam) {
-		return v.render(http.StatusOK, name, "part", "", data)
+// ShowOrPart renders a page, or only its template "part" if the script requests that.
+func (v *Visit) ShowOrPart(name, title string, data any) error {
+	if v.Request.URL.Query().Has(PartParam) {
+		return v.Render(http.StatusOK, name, "part", "", data)
 	}
-	return v.show(http.StatusOK, name, title, data)
+	return v.Show(http.StatusOK, name, title, data)
 }
 
 // With returns the page's URL with some query parameters replaced. The arguments are pairs of name and value.
 func (f frame) With(pairs ...string) string {
-	page := pageOf(*f.visit.r.URL)
+	page := pageOf(*f.visit.Request.URL)
 	if !f.Again { // this is the response to a POST, whose form action is a path below the page
 		page.Path, page.RawPath = path.Dir(page.Path), ""
 	}
-	return withParams(page, pairs...)
+	return WithParams(page, pairs...)
 }
 
 // PollURL returns the URL from which the script loads the results that the page or fragment is waiting for.
 func (f frame) PollURL() string {
-	return f.With(partParam, cmp.Or(f.visit.r.URL.Query().Get(partParam), "1"), pollParam, strconv.Itoa(f.visit.countPolls()+1), waitParam, "")
+	return f.With(PartParam, cmp.Or(f.visit.Request.URL.Query().Get(PartParam), "1"), pollParam, strconv.Itoa(f.visit.countPolls()+1), WaitParam, "")
 }
 
 // ReloadURL returns the URL that a browser without the script loads next, or "" if the page is not waiting for results.
@@ -121,12 +122,12 @@ func (f frame) ReloadURL() string {
 	if page, ok := f.Data.(interface{ isLate() bool }); !ok || !page.isLate() || !f.Again {
 		return ""
 	}
-	return f.With(pollParam, strconv.Itoa(f.visit.countPolls()+1), waitParam, "")
+	return f.With(pollParam, strconv.Itoa(f.visit.countPolls()+1), WaitParam, "")
 }
 
 // Asks reports whether the page's URL has any of the given query parameters.
 func (f frame) Asks(names ...string) bool {
-	return slices.ContainsFunc(names, f.visit.r.URL.Query().Has)
+	return slices.ContainsFunc(names, f.visit.Request.URL.Query().Has)
 }
 
 // pageOf returns the URL of the page that contains the fragment at u.
@@ -137,7 +138,7 @@ func pageOf(u url.URL) url.URL {
 		}
 	}
 	q := u.Query()
-	q.Del(partParam)
+	q.Del(PartParam)
 	q.Del(pollParam)
 	q.Del("after")
 	u.RawQuery = q.Encode()

@@ -10,15 +10,15 @@ import (
 	"github.com/xpd-platform/xpd/internal/words"
 )
 
-// launchPlan is everything that goes live with a version of an experiment, for its approver and for the start page.
-type launchPlan struct {
+// Plan is everything that goes live with a version of an experiment, for its approver and for the start page.
+type Plan struct {
 	experiment.Definition
 
 	Units   string // the plural of the unit type
 	Share   string // the share of all units that the experiment enrolls now, or at the first step of its ramp
-	Traffic traffic
+	Traffic Traffic
 	Arms    []plannedTreatment
-	Summary *launchSummary
+	Summary *Summary
 
 	Exclusions []plannedExclusion
 }
@@ -38,26 +38,26 @@ type plannedTreatment struct {
 	Parameters []string // each has the form "name = value"
 }
 
-// loadLaunchPlan returns the plan of d, with the given summary of its metrics.
-func loadLaunchPlan(ctx context.Context, v *visit, d experiment.Definition, summary *launchSummary) (*launchPlan, error) {
-	layer, domains, err := layerAndDomains(ctx, v, d.Layer)
+// LoadPlan returns the plan of d, with the given summary of its metrics.
+func LoadPlan(ctx context.Context, v *Visit, d experiment.Definition, summary *Summary) (*Plan, error) {
+	layer, domains, err := LayerAndDomains(ctx, v, d.Layer)
 	if err != nil {
 		return nil, err
 	}
-	traffic := trafficOf(layer, domains)
-	p := &launchPlan{Definition: d, Units: words.Plural(layer.UnitType), Share: traffic.At(d, v.c.Now()), Traffic: traffic, Summary: summary}
+	traffic := TrafficOf(layer, domains)
+	p := &Plan{Definition: d, Units: words.Plural(layer.UnitType), Share: traffic.At(d, v.Server.Now()), Traffic: traffic, Summary: summary}
 	weights := 0
 	for _, t := range d.Treatments {
 		weights += t.Weight
 	}
 	for _, t := range d.Treatments {
-		arm := plannedTreatment{Treatment: t, Share: percent(float64(t.Weight) / float64(weights))}
+		arm := plannedTreatment{Treatment: t, Share: Percent(float64(t.Weight) / float64(weights))}
 		for _, name := range slices.Sorted(maps.Keys(t.Values)) {
-			arm.Parameters = append(arm.Parameters, name+" = "+valueText(t.Values[name]))
+			arm.Parameters = append(arm.Parameters, name+" = "+ValueText(t.Values[name]))
 		}
 		p.Arms = append(p.Arms, arm)
 	}
-	flags, err := fetchExperimentFlags(ctx, v.api, client.Experiment{Definition: d})
+	flags, err := FetchExperimentFlags(ctx, v.API, client.Experiment{Definition: d})
 	for _, f := range flags {
 		for _, r := range f.ListExclusions(d.Key) {
 			p.Exclusions = append(p.Exclusions, plannedExclusion{r, f.Key})
@@ -66,11 +66,12 @@ func loadLaunchPlan(ctx context.Context, v *visit, d experiment.Definition, summ
 	return p, err
 }
 
-func layerAndDomains(ctx context.Context, v *visit, key string) (client.Layer, []experiment.Domain, error) {
-	layer, err := v.api.Layer(ctx, key)
+// LayerAndDomains fetches the layer with the given key, and all domains.
+func LayerAndDomains(ctx context.Context, v *Visit, key string) (client.Layer, []experiment.Domain, error) {
+	layer, err := v.API.Layer(ctx, key)
 	if err != nil {
 		return layer, nil, err
 	}
-	domains, err := v.api.Targets().Domains(ctx)
+	domains, err := v.API.Targets().Domains(ctx)
 	return layer, domains, err
 }

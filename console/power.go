@@ -15,18 +15,18 @@ import (
 
 // powerPage is the power analysis page. It shows how long an experiment must run, or which lift it can detect.
 type powerPage struct {
-	pending // why the result is not shown yet
+	Pending // why the result is not shown yet
 
 	Keys  []string // the keys of the experiments that have a run
 	Power *content.Power
 
 	typed    url.Values // the form's input
-	problems problems
+	problems Problems
 }
 
 // Input returns the template data for one form input.
-func (p powerPage) Input(name, label, hint string) field {
-	return field{Name: name, Label: label, Value: p.typed.Get(name), Type: "text", Hint: hint, Problem: p.problems[name]}
+func (p powerPage) Input(name, label, hint string) Field {
+	return Field{Name: name, Label: label, Value: p.typed.Get(name), Type: "text", Hint: hint, Problem: p.problems[name]}
 }
 
 // Has reports whether any of the named fields has a value or an error.
@@ -37,9 +37,9 @@ func (p powerPage) Has(names ...string) bool {
 // Lift formats a minimum detectable effect, which may be undefined.
 func (powerPage) Lift(n figure.Number) string {
 	if !n.Defined {
-		return undefined
+		return Undefined
 	}
-	return percent(n.Value)
+	return Percent(n.Value)
 }
 
 // PlanResult formats a plan's result: the duration if a lift was given, and otherwise the detectable lift.
@@ -56,13 +56,13 @@ func (p powerPage) PlanResult(plan content.PowerPlan) string {
 // Units formats a plan's sample size.
 func (powerPage) Units(plan content.PowerPlan) string {
 	if plan.Units == nil {
-		return undefined
+		return Undefined
 	}
 	return words.Count(*plan.Units)
 }
 
 // FormWording rewrites an API message to use the form's labels and percentages.
-func (powerPage) FormWording(text string) string { return withNoBreakSpaces(toFormWording(text)) }
+func (powerPage) FormWording(text string) string { return WithNoBreakSpaces(toFormWording(text)) }
 
 // toFormWording replaces the API's field names and fractions in text with the form's labels and percentages.
 func toFormWording(text string) string {
@@ -75,9 +75,9 @@ func toFormWording(text string) string {
 	).Replace(text)
 }
 
-func servePower(v *visit) error {
-	page := powerPage{typed: v.r.URL.Query(), problems: problems{}}
-	experiments, err := v.api.Experiments(v.ctx, "")
+func servePower(v *Visit) error {
+	page := powerPage{typed: v.Request.URL.Query(), problems: Problems{}}
+	experiments, err := v.API.Experiments(v.Ctx, "")
 	if err != nil {
 		return err
 	}
@@ -89,32 +89,32 @@ func servePower(v *visit) error {
 	slices.Sort(page.Keys)
 	if q := page.parseQuery(); len(page.problems) == 0 && page.typed.Has("lift") {
 		calculate := func(ctx context.Context) error {
-			found, err := v.api.Reports().Power(ctx, q)
+			found, err := v.API.Reports().Power(ctx, q)
 			if err == nil {
 				page.Power = &found
 			}
 			return err
 		}
 		if q.Experiment == "" {
-			page.pending, err = v.runWithin(pageTimeout, calculate)
+			page.Pending, err = v.RunWithin(PageTimeout, calculate)
 		} else {
-			page.pending, err = v.runWithin(v.timeBudget(), calculate)
+			page.Pending, err = v.RunWithin(v.TimeBudget(), calculate)
 		}
 	}
 	if err != nil {
 		return err
 	}
-	if page.Problem = toFormWording(page.Problem); page.Field != "" && !page.typed.Has(partParam) {
+	if page.Problem = toFormWording(page.Problem); page.Field != "" && !page.typed.Has(PartParam) {
 		page.problems[page.Field], page.Problem = page.Problem, ""
 	}
-	return v.showOrPart("power", "Sample size calculator", page)
+	return v.ShowOrPart("power", "Sample size calculator", page)
 }
 
-// parseNumber parses a field and divides it by divisor, which is 100 for a percentage. It returns nil if the field is
+// ParseNumber parses a field and divides it by divisor, which is 100 for a percentage. It returns nil if the field is
 // empty or invalid, and records an error if it is invalid.
 func (p powerPage) parseNumber(name string, divisor float64) *float64 {
 	text := strings.TrimSpace(p.typed.Get(name))
-	n := p.problems.parseNumber(name, text)
+	n := p.problems.ParseNumber(name, text)
 	if math.Abs(n) >= 1e15 {
 		p.problems[name] = "Enter a number with at most 15 digits."
 	}
@@ -135,7 +135,7 @@ func (p powerPage) parseQuery() content.PowerQuery {
 		Lift: orZero("lift", 100), Days: int(math.Ceil(orZero("days", 1))), Experiment: p.typed.Get("experiment"), Metric: strings.TrimSpace(p.typed.Get("metric")),
 		UnitsPerDay: orZero("units_per_day", 1), Rate: p.parseNumber("rate", 100), Mean: p.parseNumber("mean", 1), SD: p.parseNumber("sd", 1),
 		Traffic: orZero("traffic", 100), Goals: int(orZero("goals", 1)), Power: orZero("power", 100),
-		SignificanceLevel: p.problems.parseSignificanceLevel(strings.TrimSpace(p.typed.Get("significance_level"))),
+		SignificanceLevel: p.problems.ParseSignificanceLevel(strings.TrimSpace(p.typed.Get("significance_level"))),
 	}
 	for text := range strings.FieldsFuncSeq(p.typed.Get("weights"), func(r rune) bool { return strings.ContainsRune(":,/ %", r) }) {
 		n, err := strconv.Atoi(text)

@@ -11,27 +11,27 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 )
 
-// preview describes the effect that saving a form would have.
-type preview struct {
+// Preview describes the effect that saving a form would have.
+type Preview struct {
 	Text     string // a summary of the effect
 	Keys     string // a sentence that names the experiment and treatment keys that the application uses
-	Changes  []change
+	Changes  []Change
 	Units    *int64 // the number of enrolled units, or nil if there are none
 	Warnings []string
-	Impact   *impactView       // the affected flags, or nil if the change has nothing to do with flags
+	Impact   *ImpactView       // the affected flags, or nil if the change has nothing to do with flags
 	Biased   bool              // at least one change would bias the results
-	Values   []treatmentValues // the parameters of each treatment
-	Launch   *launchSummary    // the metrics and the analysis method, to check before the start
+	Values   []TreatmentValues // the parameters of each treatment
+	Launch   *Summary          // the metrics and the analysis method, to check before the start
 }
 
-// treatmentValues is a treatment's display name with its formatted parameters.
-type treatmentValues struct{ Treatment, Values string }
+// TreatmentValues is a treatment's display name with its formatted parameters.
+type TreatmentValues struct{ Treatment, Values string }
 
-// jsonValues formats parameters as an application receives them, so that strings and numbers look different.
-func jsonValues(values map[string]experiment.Value) string {
+// JSONValues formats parameters as an application receives them, so that strings and numbers look different.
+func JSONValues(values map[string]experiment.Value) string {
 	var parts []string
 	for _, name := range slices.Sorted(maps.Keys(values)) {
-		text := valueText(values[name])
+		text := ValueText(values[name])
 		if s, isString := values[name].Any().(string); isString {
 			text = strconv.Quote(s)
 		}
@@ -40,13 +40,13 @@ func jsonValues(values map[string]experiment.Value) string {
 	return strings.Join(parts, ", ")
 }
 
-// describePastSteps returns a warning for each rule that has a step in the past. Such a step overrides the percentage in the form.
-func describePastSteps(rules []experiment.FlagRule, now time.Time, zone *time.Location) (warnings []string) {
+// DescribePastSteps returns a warning for each rule that has a step in the past. Such a step overrides the percentage in the form.
+func DescribePastSteps(rules []experiment.FlagRule, now time.Time, zone *time.Location) (warnings []string) {
 	for i, r := range rules {
 		for j, step := range slices.Backward(r.Schedule) {
 			if !step.At.After(now) {
 				warnings = append(warnings, fmt.Sprintf("Step %d of rule %d starts in the past, on %s. The rule will serve %g %% immediately. Check the date.",
-					j+1, i+1, dayAndTime(step.At, zone), step.Percent))
+					j+1, i+1, DayAndTime(step.At, zone), step.Percent))
 				break
 			}
 		}

@@ -12,12 +12,12 @@ import (
 
 // proposeSampleSize fills in the planned sample size that detects the form's lift at its baseline rate, given its
 // treatments and goals.
-func (p *formPage) proposeSampleSize(ctx context.Context, v *visit) error {
+func (p *formPage) proposeSampleSize(ctx context.Context, v *Visit) error {
 	q := content.PowerQuery{
-		Rate: new(p.Problems.parseNumber("rate", p.Rate) / 100), Lift: p.Problems.parseNumber("lift", p.Lift) / 100,
+		Rate: new(p.Problems.ParseNumber("rate", p.Rate) / 100), Lift: p.Problems.ParseNumber("lift", p.Lift) / 100,
 		UnitsPerDay: 1000, // required, but the sample size does not depend on it
 
-		SignificanceLevel: p.Problems.parseSignificanceLevel(p.Significance),
+		SignificanceLevel: p.Problems.ParseSignificanceLevel(p.Significance),
 	}
 	if p.Problems["rate"] == "" && !(*q.Rate > 0 && *q.Rate < 1) {
 		p.Problems["rate"] = "Must be between 0 and 100."
@@ -28,7 +28,7 @@ func (p *formPage) proposeSampleSize(ctx context.Context, v *visit) error {
 	if len(p.Problems) > 0 {
 		return nil
 	}
-	def, _ := p.definition(client.Definition{}, v.zone) // errors in other fields do not matter yet
+	def, _ := p.definition(client.Definition{}, v.Zone) // errors in other fields do not matter yet
 	for _, t := range def.Treatments {
 		if t.Control {
 			q.Weights = slices.Insert(q.Weights, 0, t.Weight)
@@ -41,11 +41,11 @@ func (p *formPage) proposeSampleSize(ctx context.Context, v *visit) error {
 			q.Goals++
 		}
 	}
-	plan, err := v.api.Reports().Power(ctx, q)
-	problem, isProblem := asProblem(err)
+	plan, err := v.API.Reports().Power(ctx, q)
+	problem, isProblem := AsProblem(err)
 	switch {
 	case isProblem && problem.Status == http.StatusUnprocessableEntity:
-		p.Problems["planned_units"] = sentence(problem.Field + " " + problem.Detail)
+		p.Problems["planned_units"] = Sentence(problem.Field + " " + problem.Detail)
 	case err != nil:
 		return err
 	case plan.Planned == 0:

@@ -26,15 +26,15 @@ type reachPage struct {
 // reachRow shows which other nodes a node can reach.
 type reachRow struct {
 	Node  pgcluster.NodeID
-	Cells []label // one cell for each of reachPage.Nodes
+	Cells []Label // one cell for each of reachPage.Nodes
 }
 
 // serveReachability shows which node can reach which, as pgctl doctor does. It asks every node, because each node knows
 // only its own connections.
-func serveReachability(v *visit) error {
-	ctx, cancel := v.pageContext()
+func serveReachability(v *Visit) error {
+	ctx, cancel := v.PageContext()
 	defer cancel()
-	cluster, err := v.api.Cluster(ctx)
+	cluster, err := v.API.Cluster(ctx)
 	if err != nil {
 		return err
 	}
@@ -51,20 +51,20 @@ func serveReachability(v *visit) error {
 		}
 		page.Rows = append(page.Rows, row)
 	}
-	if v.r.Header.Get("Sec-Fetch-Dest") == "document" { // opened directly, not fetched by the script
-		return v.show(http.StatusOK, "reach", "Node connectivity", page)
+	if v.Request.Header.Get("Sec-Fetch-Dest") == "document" { // opened directly, not fetched by the script
+		return v.Show(http.StatusOK, "reach", "Node connectivity", page)
 	}
-	return v.fragment("reach", page)
+	return v.Fragment("reach", page)
 }
 
 // nodeViews queries all members concurrently on behalf of the viewer, and returns the views that arrive in time.
-func nodeViews(ctx context.Context, v *visit, cluster client.Cluster) []failover.NodeView {
+func nodeViews(ctx context.Context, v *Visit, cluster client.Cluster) []failover.NodeView {
 	ctx, cancel := context.WithTimeout(ctx, peerTimeout)
 	defer cancel()
 	views := make([]failover.NodeView, len(cluster.Members))
 	var wg sync.WaitGroup
 	for i, m := range cluster.Members {
-		api := v.api
+		api := v.API
 		if m.ID != cluster.SeenBy {
 			var err error
 			if api, err = peerClient(v, m); err != nil {
@@ -83,22 +83,22 @@ func nodeViews(ctx context.Context, v *visit, cluster client.Cluster) []failover
 }
 
 // peerClient returns a client for another node, which checks the viewer's credentials itself.
-func peerClient(v *visit, m client.ClusterMember) (*client.Client, error) {
+func peerClient(v *Visit, m client.ClusterMember) (*client.Client, error) {
 	scheme := "http://"
-	if v.c.Secure {
+	if v.Server.Secure {
 		scheme = "https://"
 	}
-	transport := v.c.Transport
-	if v.ssoUser != "" {
-		transport = forwardingTransport{v.c, v.r}
+	transport := v.Server.Transport
+	if v.SSOUser != "" {
+		transport = forwardingTransport{v.Server, v.Request}
 	}
-	return client.NewWith([]string{scheme + m.HTTP}, client.Options{HTTP: &http.Client{Transport: transport}, Token: v.token, HedgeAfter: -1})
+	return client.NewWith([]string{scheme + m.HTTP}, client.Options{HTTP: &http.Client{Transport: transport}, Token: v.Token, HedgeAfter: -1})
 }
 
 // forwardingTransport sends requests to another node on behalf of a viewer who signed in through the proxy and has no
 // token.
 type forwardingTransport struct {
-	c      *console
+	c      *Server
 	viewer *http.Request
 }
 
@@ -110,25 +110,25 @@ func (o forwardingTransport) RoundTrip(r *http.Request) (*http.Response, error) 
 }
 
 // reachabilityLabel returns the label that says whether the node from can reach the node to.
-func reachabilityLabel(views []failover.NodeView, from, to pgcluster.NodeID) label {
+func reachabilityLabel(views []failover.NodeView, from, to pgcluster.NodeID) Label {
 	if from == to {
-		return label{Class: "", Sign: "", Text: undefined}
+		return Label{Class: "", Sign: "", Text: Undefined}
 	}
 	i := slices.IndexFunc(views, func(s failover.NodeView) bool { return s.Node == from })
 	if i < 0 {
-		return label{Class: "", Sign: "?", Text: "no response"}
+		return Label{Class: "", Sign: "?", Text: "no response"}
 	}
 	j := slices.IndexFunc(views[i].Peers, func(p failover.Peer) bool { return p.Node == to })
 	if j < 0 {
-		return label{Class: "", Sign: "?", Text: "unknown"}
+		return Label{Class: "", Sign: "?", Text: "unknown"}
 	}
 	switch p := views[i].Peers[j]; { // Hears refers to the peer's xpd process, and Reaches to its PostgreSQL server
 	case p.Hears() && p.Reaches():
-		return label{Class: "ok", Sign: "✓", Text: "yes"}
+		return Label{Class: "ok", Sign: "✓", Text: "yes"}
 	case p.Hears():
-		return label{Class: "critical", Sign: "⚠", Text: "PostgreSQL unreachable"}
+		return Label{Class: "critical", Sign: "⚠", Text: "PostgreSQL unreachable"}
 	case p.Reaches() && p.Lost >= 0:
-		return label{Class: "critical", Sign: "⚠", Text: "xpd unreachable"}
+		return Label{Class: "critical", Sign: "⚠", Text: "xpd unreachable"}
 	}
-	return label{Class: "critical", Sign: "⚠", Text: "no"}
+	return Label{Class: "critical", Sign: "⚠", Text: "no"}
 }

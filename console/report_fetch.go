@@ -11,17 +11,17 @@ import (
 // same URL does not recompute the replacement.
 const recomputeParam = "recompute"
 
-// resultQuery requests a result that the API may have stored, and returns its age.
-type resultQuery func(ctx context.Context, recompute bool) (resultAge, error)
+// ResultQuery requests a result that the API may have stored, and returns its age.
+type ResultQuery func(ctx context.Context, recompute bool) (ResultAge, error)
 
-// fetchResult runs query within the page's time budget. If the URL asks to replace the result that query returns,
-// fetchResult runs query again to recompute it. The page shows the old result until the new result is ready.
-func (v *visit) fetchResult(query resultQuery) (pending, error) {
-	began := v.c.Now()
-	var age resultAge
-	out, err := v.runWithin(v.timeBudget(), func(ctx context.Context) (err error) {
+// FetchResult runs query within the page's time budget. If the URL asks to replace the result that query returns,
+// FetchResult runs query again to recompute it. The page shows the old result until the new result is ready.
+func (v *Visit) FetchResult(query ResultQuery) (Pending, error) {
+	began := v.Server.Now()
+	var age ResultAge
+	out, err := v.RunWithin(v.TimeBudget(), func(ctx context.Context) (err error) {
 		age, err = query(ctx, false)
-		if err != nil || !age.isRecomputable() || resultID(age.watermark) != v.r.URL.Query().Get(recomputeParam) {
+		if err != nil || !age.isRecomputable() || resultID(age.Watermark) != v.Request.URL.Query().Get(recomputeParam) {
 			return err
 		}
 		recomputed, err := query(ctx, true)
@@ -30,9 +30,9 @@ func (v *visit) fetchResult(query resultQuery) (pending, error) {
 		}
 		return err
 	})
-	v.noteAge(age, began)
-	if v.age.isStored || age.isRecomputable() && v.r.URL.Query().Has(recomputeParam) {
-		out.ComputedAt, out.OutdatedAt, out.ResultID = &age.watermark, age.newerDataAt, resultID(age.watermark)
+	v.NoteAge(age, began)
+	if v.age.isStored || age.isRecomputable() && v.Request.URL.Query().Has(recomputeParam) {
+		out.ComputedAt, out.OutdatedAt, out.ResultID = &age.Watermark, age.NewerDataAt, resultID(age.Watermark)
 	}
 	return out, err
 }
@@ -40,17 +40,17 @@ func (v *visit) fetchResult(query resultQuery) (pending, error) {
 // resultID returns the value of recomputeParam for the result of the given time.
 func resultID(computedAt time.Time) string { return computedAt.UTC().Format("20060102T150405.000Z") }
 
-// fetchReport returns a report, or nil if no report is ready within the page's time budget.
-func (v *visit) fetchReport(key string, s content.Settings) (report *content.Report, status pending, err error) {
+// FetchReport returns a report, or nil if no report is ready within the page's time budget.
+func (v *Visit) FetchReport(key string, s content.Settings) (report *content.Report, status Pending, err error) {
 	// Recomputing a planned run ignores its recorded interim analyses, and could show a different verdict.
 	mayRecompute := func() bool { return report != nil && report.Method.Plan == nil }
-	status, err = v.fetchResult(func(ctx context.Context, recompute bool) (resultAge, error) {
+	status, err = v.FetchResult(func(ctx context.Context, recompute bool) (ResultAge, error) {
 		s.Afresh = recompute && mayRecompute()
-		r, err := v.api.ReportWith(ctx, key, s)
+		r, err := v.API.ReportWith(ctx, key, s)
 		if err == nil {
-			report, v.missing = &r, findMissingInReport(r)
+			report, v.Missing = &r, FindMissingInReport(r)
 		}
-		return ageOfReport(r), err
+		return AgeOfReport(r), err
 	})
 	if !mayRecompute() {
 		status.ResultID = ""

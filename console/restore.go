@@ -12,7 +12,7 @@ import (
 
 // restorePage previews and confirms restoring an earlier version of a flag or a segment.
 type restorePage struct {
-	formErrors
+	Errors
 
 	Kind      experiment.TargetKind
 	Key, Back string // Back is the URL of the object's page
@@ -21,47 +21,48 @@ type restorePage struct {
 	Reason    string
 
 	IsPossible bool // the dry run has succeeded, and has found something to restore
-	Changes    []change
+	Changes    []Change
 	Warnings   []string
-	Impact     *impactView
+	Impact     *ImpactView
 }
 
-func restoreVersion(kind experiment.TargetKind) handler {
-	return func(v *visit) error {
-		ctx, cancel := v.pageContext()
+// RestoreVersion returns the handler that previews and restores an earlier version of a flag or a segment.
+func RestoreVersion(kind experiment.TargetKind) Handler {
+	return func(v *Visit) error {
+		ctx, cancel := v.PageContext()
 		defer cancel()
-		p := &restorePage{formErrors: newFormErrors(), Kind: kind, Key: v.r.PathValue("key"), Reason: v.posted("reason")}
+		p := &restorePage{Errors: NewErrors(), Kind: kind, Key: v.Request.PathValue("key"), Reason: v.Posted("reason")}
 		p.Back = objectURL(string(kind), p.Key)
-		p.Earlier, _ = strconv.ParseInt(v.r.URL.Query().Get("version"), 10, 64) // The API rejects an invalid version.
+		p.Earlier, _ = strconv.ParseInt(v.Request.URL.Query().Get("version"), 10, 64) // The API rejects an invalid version.
 		var err error
 		if p.Current, err = fetchCurrentVersion(ctx, v, kind, p.Key); err != nil {
 			return err
 		}
 		var impact experiment.Impact
-		restored, err := v.applyIfPreviewed(ctx, experiment.Note{Impact: &impact}, v.isPost(), func(ctx context.Context) (any, error) {
+		restored, err := v.ApplyIfPreviewed(ctx, experiment.Note{Impact: &impact}, v.IsPost(), func(ctx context.Context) (any, error) {
 			err := p.restore(ctx, v)
 			return []any{p.Earlier, p.Current, p.Warnings}, err
 		})
-		if err := p.addAPIError(err, "reason"); err != nil {
+		if err := p.AddAPIError(err, "reason"); err != nil {
 			return err
 		}
-		if p.Impact = describeImpact(v, impact); restored {
-			return v.redirect(p.Back + "?done=" + p.Impact.nameOutcome("restored"))
+		if p.Impact = DescribeImpact(v, impact); restored {
+			return v.Redirect(p.Back + "?done=" + p.Impact.NameOutcome("restored"))
 		}
-		return v.show(p.status(), "restore", fmt.Sprintf("Restore version %d of %s", p.Earlier, p.Key), p)
+		return v.Show(p.Status(), "restore", fmt.Sprintf("Restore version %d of %s", p.Earlier, p.Key), p)
 	}
 }
 
 // fetchCurrentVersion returns the version of a flag or a segment, or 0 if the object does not exist.
-func fetchCurrentVersion(ctx context.Context, v *visit, kind experiment.TargetKind, key string) (int64, error) {
+func fetchCurrentVersion(ctx context.Context, v *Visit, kind experiment.TargetKind, key string) (int64, error) {
 	if kind == experiment.TargetFlag {
-		f, err := v.api.Flags().Get(ctx, key)
-		if isNotFound(err) {
+		f, err := v.API.Flags().Get(ctx, key)
+		if IsNotFound(err) {
 			return 0, nil
 		}
 		return f.Version, err
 	}
-	segments, err := v.api.Targets().Segments(ctx)
+	segments, err := v.API.Targets().Segments(ctx)
 	if i := slices.IndexFunc(segments, func(g experiment.Segment) bool { return g.Key == key }); i >= 0 {
 		return segments[i].Version, nil
 	}
@@ -70,34 +71,34 @@ func fetchCurrentVersion(ctx context.Context, v *visit, kind experiment.TargetKi
 
 // restore calls the API, and keeps the changes and the warnings of a dry run. A dry run has no reason, so that an invalid reason
 // does not remove the preview and the form.
-func (p *restorePage) restore(ctx context.Context, v *visit) error {
+func (p *restorePage) restore(ctx context.Context, v *Visit) error {
 	note := experiment.NoteOf(ctx)
 	if !note.DryRun {
 		note.Reason = p.Reason
 		ctx = experiment.WithNote(ctx, note)
 	}
 	if p.Kind == experiment.TargetFlag {
-		f, err := v.api.Flags().Restore(ctx, p.Key, p.Earlier, p.Current)
+		f, err := v.API.Flags().Restore(ctx, p.Key, p.Earlier, p.Current)
 		if err == nil && note.DryRun {
-			p.IsPossible, p.Changes = len(f.Changes) > 0, withoutEffects(newChanges(f.Changes))
+			p.IsPossible, p.Changes = len(f.Changes) > 0, WithoutEffects(NewChanges(f.Changes))
 			if f.Proposal != nil && note.Impact.ApprovalDomain != "" { // The restored rules are only proposed.
 				f.Rules = f.Proposal.Definition.Rules
 			}
-			p.Warnings = append(describePastSteps(f.Rules, v.c.Now(), v.zone), formatWarnings(f.Warnings)...)
+			p.Warnings = append(DescribePastSteps(f.Rules, v.Server.Now(), v.Zone), FormatWarnings(f.Warnings)...)
 		}
 		return err
 	}
-	g, err := v.api.Targets().RestoreSegment(ctx, p.Key, p.Earlier, p.Current)
+	g, err := v.API.Targets().RestoreSegment(ctx, p.Key, p.Earlier, p.Current)
 	if err != nil || !note.DryRun {
 		return err
 	}
-	p.IsPossible, p.Changes, p.Warnings = len(g.Changes) > 0 || p.Current == 0, withoutEffects(newChanges(g.Changes)), formatWarnings(g.Warnings)
+	p.IsPossible, p.Changes, p.Warnings = len(g.Changes) > 0 || p.Current == 0, WithoutEffects(NewChanges(g.Changes)), FormatWarnings(g.Warnings)
 	if len(experiment.Biased(g.Changes)) == 0 {
 		return nil
 	}
-	rows, err := segmentRows(ctx, v)
+	rows, err := SegmentRows(ctx, v)
 	for _, row := range rows {
-		if live := row.Users.listLiveKeys(); row.Key == p.Key && len(live) > 0 {
+		if live := row.Users.ListLiveKeys(); row.Key == p.Key && len(live) > 0 {
 			p.Warnings = append(p.Warnings, "Changing the audience biases the results of "+strings.Join(live, ", ")+".")
 		}
 	}

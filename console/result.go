@@ -12,24 +12,24 @@ import (
 	"github.com/xpd-platform/xpd/stats/figure"
 )
 
-// result is a report, formatted for display.
-type result struct {
+// Result is a report, formatted for display.
+type Result struct {
 	Report  content.Report
-	Answer  label // the report's conclusion
+	Answer  Label // the report's conclusion
 	Units   []unitsRow
 	Split   string       // the outcome of the sample ratio mismatch check
-	Metrics []metricView // the comparisons with the control
+	Metrics []MetricView // the comparisons with the control
 	Notes   []string     // notes on excluded data
 	Outlook []string     // when a result can be expected
 
 	Table     resultTable  // the comparisons with the chosen baseline, which is usually the control
-	Details   []metricView // the metrics of Table
-	Baselines []link       // the choices for the baseline; each Path is a treatment's key, or empty for the control
+	Details   []MetricView // the metrics of Table
+	Baselines []Link       // the choices for the baseline; each Path is a treatment's key, or empty for the control
 	Baseline  string       // the name of the baseline, if it is not the control
 
 	Absolute bool // the viewer asked for absolute differences instead of lifts
 
-	analyses []analysisRow // the interim analyses of a group sequential test
+	Analyses []AnalysisRow // the interim analyses of a group sequential test
 
 	names content.Names // the display names of treatments and metrics
 }
@@ -39,22 +39,22 @@ type unitsRow struct {
 	content.Treatment
 
 	Meant, Got string // the expected share and the actual share
-	Bar        bar
+	Bar        Bar
 }
 
-// metricView is the results table of a metric in one currency.
-type metricView struct {
+// MetricView is the results table of a metric in one currency.
+type MetricView struct {
 	Key        string
 	Name, What string // What describes what the metric measures
 	Parts      string // in a breakdown, the heading of the group column
 	Problem    string
 	Currency   string
-	Axis       axis
-	Rows       []resultRow
+	Axis       Axis
+	Rows       []Row
 	Notes      []string
 	Steps      []stepRow   // the steps of a funnel
 	Factors    []factorRow // the effects in a factorial experiment
-	FactorAxis axis        // the axis for the confidence intervals of Factors
+	FactorAxis Axis        // the axis for the confidence intervals of Factors
 
 	Absolute      bool // the viewer asked for absolute differences instead of lifts
 	LowerIsBetter bool
@@ -63,8 +63,8 @@ type metricView struct {
 	differences   []figure.Effect // by row; set if Absolute is true
 }
 
-// resultRow is one treatment's result for a metric.
-type resultRow struct {
+// Row is one treatment's result for a metric.
+type Row struct {
 	Part      string // in a breakdown, the name of the group
 	Order     int    // the group's sort order, if it has one
 	First     bool   // this is the first row of its group
@@ -72,30 +72,30 @@ type resultRow struct {
 	Control   bool
 	Value     string
 	Of        string // the sample size, such as "12 of 100"
-	Verdict   label
+	Verdict   Label
 	Change    string       // the lift, or the absolute difference if the scale is not relative
 	Interval  string       // the confidence interval of Change
 	Level     string       // the name of the interval, with its confidence level
 	Chance    string       // the p-value
 	Likely    string       // the chance to beat control
-	Plot      *interval    // nil if there is no confidence interval
+	Plot      *Interval    // nil if there is no confidence interval
 	File      exportValues // the values for downloads
 
 	// Unconfirmed is true if the chance to beat control looks decisive, but the test has found no significant difference.
 	Unconfirmed  bool
-	controlValue string // the control's value in the periods in which the treatment enrolled units; empty if the weights never changed
+	ControlValue string // the control's value in the periods in which the treatment enrolled units; empty if the weights never changed
 }
 
-// setEffect fills in an effect and its p-value, for the page and for files.
-func (row *resultRow) setEffect(e figure.Effect, p figure.Number, scale content.Scale) {
-	row.Change, row.Interval = formatEffect(e, scale)
-	row.Chance = pValue(p)
+// SetEffect fills in an effect and its p-value, for the page and for files.
+func (row *Row) SetEffect(e figure.Effect, p figure.Number, scale content.Scale) {
+	row.Change, row.Interval = FormatEffect(e, scale)
+	row.Chance = PValue(p)
 	row.File.setEffect(e, p, scale)
 }
 
 // setVerdict sets the row's verdict. Pages show its display label. Downloads contain the raw value of f, which must stay
 // the same between releases.
-func (row *resultRow) setVerdict(f content.Finding) {
+func (row *Row) setVerdict(f content.Finding) {
 	row.Verdict, row.File.Verdict = labelOf(f), string(f)
 }
 
@@ -116,16 +116,16 @@ type stepUnits struct {
 	Share, NextShare string // for downloads: the share of all units, and the conversion rate from the previous step
 }
 
-// stepWidth is the width in pixels of a bar that represents 100 %.
-const stepWidth = 160.0
+// StepWidth is the width in pixels of a bar that represents 100 %.
+const StepWidth = 160.0
 
-// newNamedResult formats a report, using the display names from d. The argument unit is the unit type. With absolute,
+// NewNamedResult formats a report, using the display names from d. The argument unit is the unit type. With absolute,
 // all changes are absolute differences.
-func newNamedResult(r content.Report, d experiment.Definition, unit string, absolute bool) *result {
+func NewNamedResult(r content.Report, d experiment.Definition, unit string, absolute bool) *Result {
 	names := content.NamesOf(d)
 	baselines := baselineChoices(r, names)
 	names.Put(&r) // replace keys with display names
-	out := &result{Report: r, Answer: label{Class: "open", Sign: "…", Text: withNoBreakSpaces(r.Answer)}, Outlook: r.OutlookText(words.Plural(unit)), Baselines: baselines, names: names}
+	out := &Result{Report: r, Answer: Label{Class: "open", Sign: "…", Text: WithNoBreakSpaces(r.Answer)}, Outlook: r.OutlookText(words.Plural(unit)), Baselines: baselines, names: names}
 	out.Absolute = absolute
 	switch r.Standing() { // how reliable the conclusion is
 	case content.Invalid:
@@ -137,7 +137,7 @@ func newNamedResult(r content.Report, d experiment.Definition, unit string, abso
 	case content.Open: // no verdict
 	}
 	out.countUnits(unit)
-	out.analyses = analysisRows(r.AnalysisSummaries(), content.Names{}, r.Alpha) // the report already has the display names
+	out.Analyses = AnalysisRows(r.AnalysisSummaries(), content.Names{}, r.Alpha) // the report already has the display names
 	out.Metrics = newMetricViews(r, d.Factors, unit, absolute)
 	out.Details = out.Metrics
 	if b := r.AgainstBaseline; b != nil {
@@ -147,18 +147,18 @@ func newNamedResult(r content.Report, d experiment.Definition, unit string, abso
 	}
 	out.Table = newResultTable(out.Details)
 	for _, line := range r.UnitsLeftOut() {
-		out.Notes = append(out.Notes, sentence(line))
+		out.Notes = append(out.Notes, Sentence(line))
 	}
 	return out
 }
 
 // baselineChoices returns a link for each treatment, or nil if there are only two. r must still have the treatments' keys.
-func baselineChoices(r content.Report, names content.Names) (choices []link) {
+func baselineChoices(r content.Report, names content.Names) (choices []Link) {
 	if len(r.Treatments) <= 2 && r.AgainstBaseline == nil {
 		return nil
 	}
 	for _, t := range r.Treatments {
-		choice := link{Name: names.Treatment(t.Treatment), Current: t.Control}
+		choice := Link{Name: names.Treatment(t.Treatment), Current: t.Control}
 		if !t.Control {
 			choice.Path = t.Treatment
 		}
@@ -171,7 +171,7 @@ func baselineChoices(r content.Report, names content.Names) (choices []link) {
 }
 
 // newMetricViews returns a view for each metric and each displayed currency.
-func newMetricViews(r content.Report, factors []experiment.Factor, unit string, absolute bool) (views []metricView) {
+func newMetricViews(r content.Report, factors []experiment.Factor, unit string, absolute bool) (views []MetricView) {
 	for _, m := range r.Metrics {
 		shown, omitted := m.ShownCurrencies()
 		for _, in := range m.Currencies()[:1+len(shown)] {
@@ -185,20 +185,20 @@ func newMetricViews(r content.Report, factors []experiment.Factor, unit string, 
 }
 
 // countUnits fills in the table of units per treatment, and the outcome of the sample ratio mismatch check.
-func (out *result) countUnits(unit string) {
+func (out *Result) countUnits(unit string) {
 	r := out.Report
 	var total int64
 	for _, t := range r.Treatments {
 		total += t.Assigned
 	}
 	for _, t := range r.Treatments {
-		row := unitsRow{Treatment: t, Meant: undefined, Got: undefined}
+		row := unitsRow{Treatment: t, Meant: Undefined, Got: Undefined}
 		if t.Meant.Defined {
-			row.Meant, row.Bar.Mark = percent(t.Meant.Value), barWidth*t.Meant.Value
+			row.Meant, row.Bar.Mark = Percent(t.Meant.Value), BarWidth*t.Meant.Value
 		}
 		if total > 0 {
-			row.Got = percent(float64(t.Assigned) / float64(total))
-			row.Bar.Width = barWidth * float64(t.Assigned) / float64(total)
+			row.Got = Percent(float64(t.Assigned) / float64(total))
+			row.Bar.Width = BarWidth * float64(t.Assigned) / float64(total)
 		}
 		out.Units = append(out.Units, row)
 	}
@@ -213,32 +213,32 @@ func (out *result) countUnits(unit string) {
 	}
 }
 
-func newMetricView(r content.Report, m content.Metric, factors []experiment.Factor, unit string, absolute bool) metricView {
-	v := metricView{Key: keyOfMetric(m), Name: m.Metric, What: m.Caption(unit), Problem: sentence(m.Problem), Currency: m.Currency}
+func newMetricView(r content.Report, m content.Metric, factors []experiment.Factor, unit string, absolute bool) MetricView {
+	v := MetricView{Key: KeyOfMetric(m), Name: m.Metric, What: m.Caption(unit), Problem: Sentence(m.Problem), Currency: m.Currency}
 	v.LowerIsBetter, v.group = m.LowerIsBetter, groupOf(m)
 	scale := m.Scale(r.Method)
 	scale.Relative = scale.Relative && !absolute
-	rows, effects := resultRows(r, m, scale, unit)
+	rows, effects := Rows(r, m, scale, unit)
 	if v.Rows, v.Absolute = rows, absolute; absolute {
 		v.differences = effects
 	} else if scale.Relative {
 		v.lifts = effects
 	}
-	v.plotEffects(effects, scale)
+	v.PlotEffects(effects, scale)
 	v.addFactors(r, m, factors)
 	m.Factors = nil // factors have their own table and need no notes
 	for _, note := range r.Notes(m) {
-		v.Notes = append(v.Notes, withNoBreakSpaces(note))
+		v.Notes = append(v.Notes, WithNoBreakSpaces(note))
 	}
 	v.countSteps(m)
 	return v
 }
 
-// resultRows returns a row and an effect for each treatment.
-func resultRows(r content.Report, m content.Metric, scale content.Scale, unit string) (rows []resultRow, effects []figure.Effect) {
+// Rows returns a row and an effect for each treatment.
+func Rows(r content.Report, m content.Metric, scale content.Scale, unit string) (rows []Row, effects []figure.Effect) {
 	effects = make([]figure.Effect, len(m.Results))
 	for i, o := range m.Results {
-		row := resultRow{Treatment: o.Treatment, Control: o.Comparison == nil, Value: typeset(scale.Value(o.Shown())), Of: words.CountNoun(o.Units, unit)}
+		row := Row{Treatment: o.Treatment, Control: o.Comparison == nil, Value: Typeset(scale.Value(o.Shown())), Of: words.CountNoun(o.Units, unit)}
 		if m.Kind.Traits().Share {
 			row.Of = words.Count(o.Converted) + " of " + words.Count(o.Units)
 		}
@@ -247,14 +247,14 @@ func resultRows(r content.Report, m content.Metric, scale content.Scale, unit st
 		if c := o.Comparison; c != nil {
 			difference, lift, p := c.Shown(r.Method)
 			effects[i] = scale.Effect(difference, lift)
-			row.setEffect(effects[i], p, scale)
+			row.SetEffect(effects[i], p, scale)
 			finding := r.Find(m, *c)
 			row.setVerdict(finding)
 			row.Unconfirmed = looksDecisive(c.Likely) && slices.Contains([]content.Finding{content.Unclear, content.Unlikely, content.Holds}, finding)
 			if s := c.Stratified; s != nil && s.Periods > 0 {
-				row.controlValue = typeset(scale.Value(s.Control))
+				row.ControlValue = Typeset(scale.Value(s.Control))
 			}
-			row.Likely = typeset(content.Likelihood(c.Likely))
+			row.Likely = Typeset(content.Likelihood(c.Likely))
 			if caveat := r.Caveat(m, *c); caveat != "" {
 				row.Verdict.Text += " (" + caveat + ")"
 				row.File.Verdict += " (" + caveat + ")"
@@ -265,37 +265,37 @@ func resultRows(r content.Report, m content.Metric, scale content.Scale, unit st
 	return rows, effects
 }
 
-// plotEffects plots the effects of all rows on a common axis.
-func (v *metricView) plotEffects(effects []figure.Effect, scale content.Scale) {
-	v.Axis = newAxis(effects, scale)
+// PlotEffects plots the effects of all rows on a common axis.
+func (v *MetricView) PlotEffects(effects []figure.Effect, scale content.Scale) {
+	v.Axis = NewAxis(effects, scale)
 	for i, e := range effects {
-		v.Rows[i].Plot = v.Axis.interval(e, v.Rows[i].Verdict.Class)
+		v.Rows[i].Plot = v.Axis.Interval(e, v.Rows[i].Verdict.Class)
 	}
 }
 
 // Level returns the name of the confidence intervals, with their level.
-func (out *result) Level() string { return words.ConfidenceInterval(out.Report.Alpha) }
+func (out *Result) Level() string { return words.ConfidenceInterval(out.Report.Alpha) }
 
 // CustomLevel returns the significance level, or "" if it is the default.
-func (out *result) CustomLevel() string {
+func (out *Result) CustomLevel() string {
 	if out.Report.Alpha == experiment.DefaultAlpha {
 		return ""
 	}
-	return percent(out.Report.Alpha)
+	return Percent(out.Report.Alpha)
 }
 
 // Edited returns the display name of a field that was edited during the run.
-func (out *result) Edited(field string) string {
+func (out *Result) Edited(field string) string {
 	if parts := strings.Split(field, "."); len(parts) > 1 && parts[0] == "treatments" {
 		field = strings.Join(parts[2:], "")
-		return "The " + strings.TrimPrefix(fieldName(field)+" of ", " of ") + "treatment " + out.names.Treatment(parts[1])
+		return "The " + strings.TrimPrefix(FieldName(field)+" of ", " of ") + "treatment " + out.names.Treatment(parts[1])
 	}
-	return "The " + strings.TrimPrefix(fieldName(field), "the ")
+	return "The " + strings.TrimPrefix(FieldName(field), "the ")
 }
 
 // Earlier returns the time of the first exposure if it was well before the run started, as with imported assignments.
 // Otherwise it returns nil.
-func (out *result) Earlier() *time.Time {
+func (out *Result) Earlier() *time.Time {
 	if o := out.Report.Outlook; o != nil && o.FirstExposure != nil && o.FirstExposure.Before(out.Report.StartedAt.Add(-time.Hour)) {
 		return o.FirstExposure
 	}
@@ -303,8 +303,8 @@ func (out *result) Earlier() *time.Time {
 }
 
 // labelOf returns the label for the verdict on a comparison with the control.
-func labelOf(f content.Finding) label {
-	out := label{Class: "none", Sign: "…", Text: f.Label()}
+func labelOf(f content.Finding) Label {
+	out := Label{Class: "none", Sign: "…", Text: f.Label()}
 	switch f {
 	case content.Better:
 		out.Class, out.Sign = "better", "▲"
@@ -322,7 +322,7 @@ func labelOf(f content.Finding) label {
 }
 
 // countSteps adds a row for each step of m, if m is a funnel.
-func (v *metricView) countSteps(m content.Metric) {
+func (v *MetricView) countSteps(m content.Metric) {
 	if m.DefinedAs == nil || m.DefinedAs.Steps == nil {
 		return
 	}
@@ -333,11 +333,11 @@ func (v *metricView) countSteps(m content.Metric) {
 				continue
 			}
 			share := float64(o.Steps[i]) / float64(o.Units)
-			units := stepUnits{Treatment: o.Treatment, Text: fmt.Sprintf("%s (%s)", words.Count(o.Steps[i]), percent(share)), Bar: roundPixel(stepWidth * share)}
+			units := stepUnits{Treatment: o.Treatment, Text: fmt.Sprintf("%s (%s)", words.Count(o.Steps[i]), Percent(share)), Bar: RoundPixel(StepWidth * share)}
 			units.Count, units.Share = o.Steps[i], words.Percent(share)
 			if i > 0 && o.Steps[i-1] > 0 {
 				units.NextShare = words.Percent(float64(o.Steps[i]) / float64(o.Steps[i-1]))
-				units.Next = typeset(units.NextShare) + " continued"
+				units.Next = Typeset(units.NextShare) + " continued"
 			}
 			row.Units = append(row.Units, units)
 		}
@@ -345,7 +345,8 @@ func (v *metricView) countSteps(m content.Metric) {
 	}
 }
 
-func keyOfMetric(m content.Metric) string {
+// KeyOfMetric returns the key of a report's metric, whose name may have been replaced with a display name.
+func KeyOfMetric(m content.Metric) string {
 	if m.DefinedAs == nil {
 		return m.Metric
 	}

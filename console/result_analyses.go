@@ -7,9 +7,9 @@ import (
 	"github.com/xpd-platform/xpd/report/content"
 )
 
-// analysisRow is one treatment's result at one interim analysis of a group sequential test.
-type analysisRow struct {
-	resultRow
+// AnalysisRow is one treatment's result at one interim analysis of a group sequential test.
+type AnalysisRow struct {
+	Row
 
 	Name    string
 	Metric  string
@@ -18,19 +18,19 @@ type analysisRow struct {
 	Waiting bool      // the follow-up period has not ended, so the analysis has no results yet
 }
 
-// analysisRows converts interim analyses to rows, using the display names of treatments and metrics.
-func analysisRows(analyses []content.AnalysisSummary, names content.Names, alpha float64) (rows []analysisRow) {
+// AnalysisRows converts interim analyses to rows, using the display names of treatments and metrics.
+func AnalysisRows(analyses []content.AnalysisSummary, names content.Names, alpha float64) (rows []AnalysisRow) {
 	for _, a := range analyses {
-		row := analysisRow{Name: a.Name, Metric: names.Metric(a.Metric), Units: a.Units, Until: a.Until, Waiting: a.Metric == ""}
+		row := AnalysisRow{Name: a.Name, Metric: names.Metric(a.Metric), Units: a.Units, Until: a.Until, Waiting: a.Metric == ""}
 		if row.Level = words.ConfidenceInterval(alpha); row.Waiting {
-			row.First, row.Verdict = true, label{Class: "none", Sign: "◷", Text: "waiting for outcomes"}
+			row.First, row.Verdict = true, Label{Class: "none", Sign: "◷", Text: "waiting for outcomes"}
 			rows = append(rows, row)
 		}
 		for i, r := range a.Results {
-			row.resultRow = resultRow{Level: row.Level, First: i == 0, Treatment: names.Treatment(r.Treatment), Control: r.Difference == nil, Value: typeset(a.Scale.Value(r.Value))}
+			row.Row = Row{Level: row.Level, First: i == 0, Treatment: names.Treatment(r.Treatment), Control: r.Difference == nil, Value: Typeset(a.Scale.Value(r.Value))}
 			row.File.Value, row.File.Currency = withoutUnit(a.Scale.Value(r.Value)), a.Scale.Currency
 			if !row.Control {
-				row.setEffect(a.Scale.Effect(*r.Difference, *r.Lift), r.P, a.Scale)
+				row.SetEffect(a.Scale.Effect(*r.Difference, *r.Lift), r.P, a.Scale)
 				row.setVerdict(r.Verdict)
 			}
 			rows = append(rows, row)

@@ -60,27 +60,27 @@ func withoutUnit(text string) string {
 }
 
 // StepColumns returns the names of a treatment's three columns in the download of a funnel's steps, separated by "|".
-func (row *resultRow) StepColumns() string {
+func (row *Row) StepColumns() string {
 	name := strings.ReplaceAll(row.Treatment, "|", "/")
 	return name + "|" + name + ", share|" + name + ", share of the step before"
 }
 
-// cells returns all metrics as one table for a download. If parts is not empty, it is the heading of an extra first
+// Cells returns all metrics as one table for a download. If parts is not empty, it is the heading of an extra first
 // column with the breakdown's groups. The column names must not change between releases, so they differ from the page's headings.
-func (out *result) cells(parts string) [][]sheetCell {
+func (out *Result) Cells(parts string) [][]Cell {
 	const columns = "Metric,Measures,Treatment,Control,Value,Currency,Units,Converted,Weighted,Verdict," +
 		"Against the control,Interval from,Interval to,Change in,p,Likely better,Control in the same periods"
-	text := func(s string) sheetCell { return sheetCell{text: s} }
-	number := func(s string) sheetCell { return sheetCell{text: s, numeric: true} }
-	head := []sheetCell{text(parts)}
+	text := func(s string) Cell { return Cell{Text: s} }
+	number := func(s string) Cell { return Cell{Text: s, Numeric: true} }
+	head := []Cell{text(parts)}
 	for name := range strings.SplitSeq(columns, ",") {
 		head = append(head, text(name))
 	}
-	rows := [][]sheetCell{head}
+	rows := [][]Cell{head}
 	for _, m := range out.Metrics {
 		for _, r := range m.Rows {
 			f := r.File
-			rows = append(rows, []sheetCell{
+			rows = append(rows, []Cell{
 				text(r.Part), text(m.Name), text(m.What), text(r.Treatment), text(map[bool]string{true: "yes"}[r.Control]),
 				number(f.Value), text(f.Currency), number(f.Units), number(f.Converted), text(f.Weighted), text(f.Verdict),
 				number(f.Change), number(f.Low), number(f.High), text(f.ChangeIn), number(f.P), number(f.Likely), number(f.Baseline),

@@ -10,10 +10,10 @@ import (
 	"github.com/xpd-platform/xpd/report/content"
 )
 
-// healthCheck is the outcome of one check of whether a run's results can be trusted.
-type healthCheck struct {
+// HealthCheck is the outcome of one check of whether a run's results can be trusted.
+type HealthCheck struct {
 	Name    string
-	Outcome label
+	Outcome Label
 	Text    string
 }
 
@@ -24,56 +24,56 @@ const (
 )
 
 // checkOutcome returns the label of a check. ran is false if there was too little data for the check.
-func checkOutcome(ran, failed bool) label {
+func checkOutcome(ran, failed bool) Label {
 	switch {
 	case failed:
-		return label{Class: checkFailed, Sign: "⚠", Text: "failed"}
+		return Label{Class: checkFailed, Sign: "⚠", Text: "failed"}
 	case ran:
-		return label{Class: checkPassed, Sign: "✓", Text: "passed"}
+		return Label{Class: checkPassed, Sign: "✓", Text: "passed"}
 	}
-	return label{Class: "none", Sign: "…", Text: "not enough data"}
+	return Label{Class: "none", Sign: "…", Text: "not enough data"}
 }
 
 // Checks returns the outcomes of all health checks of the report.
-func (out *result) Checks() []healthCheck {
+func (out *Result) Checks() []HealthCheck {
 	r := out.Report
-	checks := []healthCheck{{"Sample ratio mismatch (SRM)", checkOutcome(r.SRM.P.Defined, r.SRM.Mismatch), out.Split}}
+	checks := []HealthCheck{{"Sample ratio mismatch (SRM)", checkOutcome(r.SRM.P.Defined, r.SRM.Mismatch), out.Split}}
 	if c := r.Checks; c != nil {
 		text := fmt.Sprintf("Tests whether the groups already differed on %s in the %d days before exposure.", c.Metric, content.BeforeDays)
-		checks = append(checks, healthCheck{"Pre-experiment balance", checkOutcome(c.Before.P.Defined, c.Before.Alarm), text})
+		checks = append(checks, HealthCheck{"Pre-experiment balance", checkOutcome(c.Before.P.Defined, c.Before.Alarm), text})
 		if len(c.Overlaps) > 0 {
 			checks = append(checks, interactionCheck(*c))
 		}
 	}
-	edits := healthCheck{"Edits during the run", checkOutcome(true, len(r.Edits) > 0), "No edit has biased the results."}
+	edits := HealthCheck{"Edits during the run", checkOutcome(true, len(r.Edits) > 0), "No edit has biased the results."}
 	if len(r.Edits) > 0 {
 		edits.Text = "The results may be biased by " + words.CountNoun(len(r.Edits), "edit") + "."
 	}
-	killSwitch := healthCheck{"Kill switch", checkOutcome(true, false), "No kill switch has been active while events were counted."}
+	killSwitch := HealthCheck{"Kill switch", checkOutcome(true, false), "No kill switch has been active while events were counted."}
 	if len(r.KillSwitches) > 0 {
-		killSwitch.Outcome, killSwitch.Text = label{Class: "warning", Sign: "!", Text: "warning"}, "No unit got its treatment in the periods under a kill switch, which are listed below."
+		killSwitch.Outcome, killSwitch.Text = Label{Class: "warning", Sign: "!", Text: "warning"}, "No unit got its treatment in the periods under a kill switch, which are listed below."
 	}
 	if checks = append(checks, edits, killSwitch); len(r.Withdrawals) > 0 {
 		text := "The units of a withdrawn treatment did not get that treatment in the periods that are listed below."
-		checks = append(checks, healthCheck{"Withdrawn treatments", label{Class: "warning", Sign: "!", Text: "warning"}, text})
+		checks = append(checks, HealthCheck{"Withdrawn treatments", Label{Class: "warning", Sign: "!", Text: "warning"}, text})
 	}
 	return checks
 }
 
-func interactionCheck(c content.Checks) healthCheck {
+func interactionCheck(c content.Checks) HealthCheck {
 	var others []string
 	ran, failed := false, false
 	for _, o := range c.Overlaps {
 		others, ran, failed = append(others, o.Experiment), ran || o.P.Defined, failed || o.Alarm
 	}
 	text := "Tests whether the effect depends on the treatment in another experiment with the same units: " + strings.Join(others, ", ") + "."
-	return healthCheck{"Interactions", checkOutcome(ran, failed), text}
+	return HealthCheck{"Interactions", checkOutcome(ran, failed), text}
 }
 
 // KillSwitches returns the periods under a kill switch and the withdrawals, oldest first, with display names in the reasons that xpd gave.
-func (out *result) KillSwitches() (periods []experiment.KillSwitchPeriod) {
+func (out *Result) KillSwitches() (periods []experiment.KillSwitchPeriod) {
 	for _, p := range slices.Concat(out.Report.KillSwitches, out.Report.Withdrawals) {
-		if p.Author == automaticAuthor {
+		if p.Author == AutomaticAuthor {
 			p.Reason = out.names.Reason(p.Reason)
 		}
 		periods = append(periods, p)
@@ -83,21 +83,21 @@ func (out *result) KillSwitches() (periods []experiment.KillSwitchPeriod) {
 }
 
 // Health summarizes the checks and the warnings of the report.
-func (out *result) Health() label {
+func (out *Result) Health() Label {
 	outcomes := map[string]int{}
 	for _, c := range out.Checks() {
 		outcomes[c.Outcome.Class]++
 	}
 	switch {
 	case outcomes[checkFailed] > 0:
-		return label{Class: checkFailed, Sign: "⚠", Text: words.CountNoun(outcomes[checkFailed], "health check") + " failed"}
+		return Label{Class: checkFailed, Sign: "⚠", Text: words.CountNoun(outcomes[checkFailed], "health check") + " failed"}
 	case len(out.Report.Warnings) > 0:
-		return label{Class: "warning", Sign: "!", Text: words.CountNoun(len(out.Report.Warnings), "health warning")}
+		return Label{Class: "warning", Sign: "!", Text: words.CountNoun(len(out.Report.Warnings), "health warning")}
 	case !out.Report.SRM.P.Defined || out.Report.Exposed() == 0:
-		return label{Class: "none", Sign: "…", Text: "too few units for health checks"}
+		return Label{Class: "none", Sign: "…", Text: "too few units for health checks"}
 	}
-	return label{Class: checkPassed, Sign: "✓", Text: "no health problems"}
+	return Label{Class: checkPassed, Sign: "✓", Text: "no health problems"}
 }
 
-// automaticAuthor is the author of the versions that xpd creates, for example after a guardrail violation.
-const automaticAuthor = "xpd"
+// AutomaticAuthor is the author of the versions that xpd creates, for example after a guardrail violation.
+const AutomaticAuthor = "xpd"

@@ -18,7 +18,7 @@ const (
 
 // dateRangeForm is the form that restricts the results to a date range.
 type dateRangeForm struct {
-	First, Last field
+	First, Last Field
 	Range       content.DateRange // zero unless the URL has a valid range
 	IsOpen      bool              // the URL asks for the form or for a date range, valid or not
 	Kept        url.Values        // the other parameters of the page, for hidden inputs
@@ -28,12 +28,12 @@ type dateRangeForm struct {
 func (f dateRangeForm) isValid() bool { return f.First.Problem == "" && f.Last.Problem == "" }
 
 // readDateRange reads the date range from the URL.
-func readDateRange(v *visit) dateRangeForm {
-	q := v.r.URL.Query()
+func readDateRange(v *Visit) dateRangeForm {
+	q := v.Request.URL.Query()
 	form := dateRangeForm{
-		First: field{Name: firstDayParam, Label: "First day", Type: "date", Value: q.Get(firstDayParam)},
-		Last:  field{Name: lastDayParam, Label: "Last day", Type: "date", Value: q.Get(lastDayParam)},
-		Kept:  selectParams(q, "run", "baseline", "by", "days", "metric", differenceParam),
+		First: Field{Name: firstDayParam, Label: "First day", Type: "date", Value: q.Get(firstDayParam)},
+		Last:  Field{Name: lastDayParam, Label: "Last day", Type: "date", Value: q.Get(lastDayParam)},
+		Kept:  selectParams(q, "run", "baseline", "by", "days", "metric", DifferenceParam),
 	}
 	form.Params = selectParams(q, firstDayParam, lastDayParam, beforeParam)
 	form.IsOpen = q.Has("range") || form.First.Value+form.Last.Value+q.Get(beforeParam) != ""
@@ -43,7 +43,7 @@ func readDateRange(v *visit) dateRangeForm {
 	} else if end == "" {
 		end = q.Get(beforeParam)
 	}
-	settings, err := content.ParseSettings(url.Values{"from": {form.First.Value}, "to": {end}, "tz": {v.zone.String()}})
+	settings, err := content.ParseSettings(url.Values{"from": {form.First.Value}, "to": {end}, "tz": {v.Zone.String()}})
 	switch invalid, isInvalid := errors.AsType[*experiment.InvalidError](err); {
 	case !isInvalid:
 		form.Range = settings.DateRange
@@ -69,5 +69,5 @@ func selectParams(q url.Values, names ...string) url.Values {
 // ResultsBeforeURL returns the URL of the shown run's results up to a time.
 func (p experimentPage) ResultsBeforeURL(end time.Time) string {
 	u, _ := url.Parse(p.TabURL(resultsTab, p.Asked)) // TabURL returns a valid URL.
-	return withParams(*u, beforeParam, end.UTC().Format(time.RFC3339Nano))
+	return WithParams(*u, beforeParam, end.UTC().Format(time.RFC3339Nano))
 }

@@ -18,7 +18,7 @@ const (
 // resultTable compares the treatments with the control on all metrics, with one axis for all lifts.
 type resultTable struct {
 	Groups []metricGroup
-	Axis   axis
+	Axis   Axis
 	// HasUnconfirmed is true if a row's chance to beat control looks decisive although the row is not significant.
 	HasUnconfirmed bool
 	// HasDifferences is true if a metric with a confidence interval shows absolute differences instead of lifts.
@@ -33,17 +33,17 @@ type metricGroup struct {
 
 // tableMetric is a metric with a row for each treatment except the control.
 type tableMetric struct {
-	metricView
+	MetricView
 
 	Lines []comparisonRow
 }
 
 // comparisonRow is a treatment's result beside the control's result.
 type comparisonRow struct {
-	resultRow
+	Row
 
-	Against resultRow
-	Axis    axis // the axis of Plot
+	Against Row
+	Axis    Axis // the axis of Plot
 }
 
 // groupOf returns the heading of the group that a metric belongs to.
@@ -57,7 +57,7 @@ func groupOf(m content.Metric) string {
 	return goalGroup
 }
 
-func newResultTable(metrics []metricView) resultTable {
+func newResultTable(metrics []MetricView) resultTable {
 	table := resultTable{Axis: newSharedAxis(metrics)}
 	for _, name := range []string{goalGroup, guardrailGroup, secondaryGroup} {
 		group := metricGroup{Name: name}
@@ -70,17 +70,17 @@ func newResultTable(metrics []metricView) resultTable {
 			table.Groups = append(table.Groups, group)
 		}
 	}
-	table.HasUnconfirmed = slices.ContainsFunc(metrics, func(m metricView) bool {
-		return slices.ContainsFunc(m.Rows, func(r resultRow) bool { return r.Unconfirmed })
+	table.HasUnconfirmed = slices.ContainsFunc(metrics, func(m MetricView) bool {
+		return slices.ContainsFunc(m.Rows, func(r Row) bool { return r.Unconfirmed })
 	})
-	table.HasDifferences = slices.ContainsFunc(metrics, func(m metricView) bool { return m.lifts == nil && !m.Absolute && m.Axis.Ticks != nil })
+	table.HasDifferences = slices.ContainsFunc(metrics, func(m MetricView) bool { return m.lifts == nil && !m.Absolute && m.Axis.Ticks != nil })
 	return table
 }
 
 // comparisonRows returns the rows of a metric. A metric that is shown as an absolute difference has no place on the shared axis.
 // If all metrics are shown that way, each gets its own axis with zero in the middle, so that the zero lines align.
-func (t resultTable) comparisonRows(m metricView) (rows []comparisonRow) {
-	control := slices.IndexFunc(m.Rows, func(r resultRow) bool { return r.Control })
+func (t resultTable) comparisonRows(m MetricView) (rows []comparisonRow) {
+	control := slices.IndexFunc(m.Rows, func(r Row) bool { return r.Control })
 	if control < 0 || m.Problem != "" {
 		return nil
 	}
@@ -94,10 +94,10 @@ func (t resultTable) comparisonRows(m metricView) (rows []comparisonRow) {
 		}
 		row := comparisonRow{r, m.Rows[control], on}
 		if row.Plot = nil; plotted != nil {
-			row.Plot = on.interval(plotted[i], r.Verdict.Class)
+			row.Plot = on.Interval(plotted[i], r.Verdict.Class)
 		}
-		if r.controlValue != "" && r.controlValue != row.Against.Value {
-			row.Against.Value, row.Against.Of = r.controlValue, "in the same periods"
+		if r.ControlValue != "" && r.ControlValue != row.Against.Value {
+			row.Against.Value, row.Against.Of = r.ControlValue, "in the same periods"
 		}
 		rows = append(rows, row)
 	}
@@ -106,7 +106,7 @@ func (t resultTable) comparisonRows(m metricView) (rows []comparisonRow) {
 
 // newSharedAxis returns an axis for the lifts of all metrics. It cuts off intervals that are much wider than the typical one,
 // which would otherwise shrink the other intervals to dots. It never cuts off an estimate.
-func newSharedAxis(metrics []metricView) axis {
+func newSharedAxis(metrics []MetricView) Axis {
 	var lifts []figure.Effect
 	var extents []float64
 	limit := 0.0
@@ -119,25 +119,25 @@ func newSharedAxis(metrics []metricView) axis {
 		}
 	}
 	if len(lifts) == 0 {
-		return axis{}
+		return Axis{}
 	}
 	slices.Sort(extents)
 	limit = max(limit, 3*extents[len(extents)/2])
 	for i, e := range lifts {
 		lifts[i].Interval = figure.Between(max(e.Interval.Low, -limit), min(e.Interval.High, limit))
 	}
-	return newAxis(lifts, content.Scale{Relative: true})
+	return NewAxis(lifts, content.Scale{Relative: true})
 }
 
 // newSymmetricAxis returns an axis for the effects that has zero in the middle and no other grid lines.
-func newSymmetricAxis(effects []figure.Effect) axis {
+func newSymmetricAxis(effects []figure.Effect) Axis {
 	mirrored := slices.Clone(effects)
 	for _, e := range effects {
 		e.Estimate.Value, e.Interval.Low, e.Interval.High = -e.Estimate.Value, -e.Interval.High, -e.Interval.Low
 		mirrored = append(mirrored, e)
 	}
-	out := newAxis(mirrored, content.Scale{})
-	out.Ticks = slices.DeleteFunc(out.Ticks, func(t tick) bool { return t.X != out.Zero })
+	out := NewAxis(mirrored, content.Scale{})
+	out.Ticks = slices.DeleteFunc(out.Ticks, func(t Tick) bool { return t.X != out.Zero })
 	return out
 }
 
@@ -148,14 +148,14 @@ func looksDecisive(chance figure.Number) bool {
 }
 
 // PValue returns the row's p-value with its symbol, or "" if the row has none.
-func (row *resultRow) PValue() string {
+func (row *Row) PValue() string {
 	switch {
-	case row.Chance == "" || row.Chance == undefined:
+	case row.Chance == "" || row.Chance == Undefined:
 		return ""
 	case row.Chance[0] == '<':
-		return "p" + nbsp + "<" + nbsp + row.Chance[1:]
+		return "p" + NBSP + "<" + NBSP + row.Chance[1:]
 	case row.Chance[0] == '1': // an always-valid or corrected p-value is often exactly 1
-		return "p" + nbsp + ">" + nbsp + "0.99"
+		return "p" + NBSP + ">" + NBSP + "0.99"
 	}
-	return "p" + nbsp + "=" + nbsp + row.Chance
+	return "p" + NBSP + "=" + NBSP + row.Chance
 }

@@ -12,12 +12,12 @@ import (
 	"github.com/xpd-platform/xpd/internal/access"
 )
 
-// rightsPart holds the permissions, the reviews and the conclusion that an experiment's page shows.
-type rightsPart struct {
+// RightsPart holds the permissions, the reviews and the conclusion that an experiment's page shows.
+type RightsPart struct {
 	MayChange bool // the viewer may edit the experiment
 
 	Review     experiment.Review      // the approval status; Review.Waits means that an approval is still needed
-	Changes    []change               // the changes that are not approved yet
+	Changes    []Change               // the changes that are not approved yet
 	Agreed     []experiment.Agreement // the approvals of the current version
 	Mine       bool                   // the viewer has approved the current version
 	MayAgree   bool                   // the viewer may approve the current version
@@ -26,19 +26,20 @@ type rightsPart struct {
 
 	Rejections   []experiment.VersionRejection // the rejections that block the current version
 	MineRejected bool                          // the viewer has rejected the current version
-	Plan         *launchPlan                   // what goes live with the current version; nil unless the approval section needs it
-	Conclusion   conclusionPart
+	Plan         *Plan                         // what goes live with the current version; nil unless the approval section needs it
+	Conclusion   ConclusionPart
 
 	started bool // the experiment has a run
 }
 
-func newRightsPart(ctx context.Context, v *visit, e client.Experiment) (rightsPart, error) {
-	p := rightsPart{MayChange: v.mayChange(e.Owner), Nameless: v.name == "", started: e.Run != nil}
+// NewRightsPart loads the viewer's permissions for e, the reviews of e, and the conclusion of the requested run.
+func NewRightsPart(ctx context.Context, v *Visit, e client.Experiment) (RightsPart, error) {
+	p := RightsPart{MayChange: v.MayChange(e.Owner), Nameless: v.Name == "", started: e.Run != nil}
 	var err error
-	if p.Conclusion, err = loadConclusion(ctx, v.api, e, v.requestedRun(), p.MayChange); err != nil {
+	if p.Conclusion, err = LoadConclusion(ctx, v.API, e, v.RequestedRun(), p.MayChange); err != nil {
 		return p, err
 	}
-	if p.Review, err = v.api.Approvals().Get(ctx, e.Key); err != nil {
+	if p.Review, err = v.API.Approvals().Get(ctx, e.Key); err != nil {
 		return p, err
 	}
 	if p.Review.Domain == "" {
@@ -48,38 +49,38 @@ func newRightsPart(ctx context.Context, v *visit, e client.Experiment) (rightsPa
 	if err != nil {
 		return p, err
 	}
-	p.Changes, p.Definition = newChanges(p.Review.Changes), string(definition)
+	p.Changes, p.Definition = NewChanges(p.Review.Changes), string(definition)
 	for _, a := range p.Review.Agreements {
 		if a.Version == e.Version && !a.Lapsed {
 			p.Agreed = append(p.Agreed, a)
-			p.Mine = p.Mine || access.SameName(a.By, v.person)
+			p.Mine = p.Mine || access.SameName(a.By, v.Person)
 		}
 	}
 	for _, r := range p.Review.Rejections {
 		if r.Blocks(e.Version) {
 			p.Rejections = append(p.Rejections, r)
-			p.MineRejected = p.MineRejected || access.SameName(r.By, v.person)
+			p.MineRejected = p.MineRejected || access.SameName(r.By, v.Person)
 		}
 	}
-	author := access.SameName(p.Review.Author, v.name) || access.SameName(p.Review.Author, v.person)
+	author := access.SameName(p.Review.Author, v.Name) || access.SameName(p.Review.Author, v.Person)
 	p.MayAgree = p.MayChange && !p.Nameless && !p.Mine && !author
 	if p.Review.Waits {
-		p.Plan, err = loadLaunchPlan(ctx, v, e.Definition, loadLaunchSummary(ctx, v, e.Definition))
+		p.Plan, err = LoadPlan(ctx, v, e.Definition, LoadSummary(ctx, v, e.Definition))
 	} else if p.MayReview() {
-		p.Plan, err = loadLaunchPlan(ctx, v, e.Definition, newLaunchSummary(e.Definition))
+		p.Plan, err = LoadPlan(ctx, v, e.Definition, NewSummary(e.Definition))
 	}
 	return p, err
 }
 
 // MayReview reports whether the viewer may reject the current version, and approve it unless they already have.
-func (p rightsPart) MayReview() bool { return p.MayAgree || p.Mine && p.MayChange }
+func (p RightsPart) MayReview() bool { return p.MayAgree || p.Mine && p.MayChange }
 
 // Prominent reports whether the approval section belongs at the top of the page.
-func (p rightsPart) Prominent() bool { return p.Review.Waits || p.Review.Rejected || len(p.Agreed) > 0 }
+func (p RightsPart) Prominent() bool { return p.Review.Waits || p.Review.Rejected || len(p.Agreed) > 0 }
 
 // EarlierRejection returns the rejection that the current version answers, or nil. That is the latest rejection, if it
 // concerns an earlier version and no version has been approved since.
-func (p rightsPart) EarlierRejection() *experiment.VersionRejection {
+func (p RightsPart) EarlierRejection() *experiment.VersionRejection {
 	for _, r := range slices.Backward(p.Review.Rejections) {
 		if r.Retracted {
 			continue
@@ -92,8 +93,8 @@ func (p rightsPart) EarlierRejection() *experiment.VersionRejection {
 	return nil
 }
 
-// pastReview is an approval or a rejection that no longer applies.
-type pastReview struct {
+// PastReview is an approval or a rejection that no longer applies.
+type PastReview struct {
 	By, Verb, Comment string
 	Version           int64
 	At                time.Time
@@ -101,51 +102,51 @@ type pastReview struct {
 }
 
 // PastReviews returns the approvals and rejections that do not apply to the current version, newest first.
-func (p rightsPart) PastReviews() (past []pastReview) {
+func (p RightsPart) PastReviews() (past []PastReview) {
 	for _, a := range p.Review.Agreements {
 		if a.Lapsed || a.Version != p.Review.Version {
-			past = append(past, pastReview{a.By, "approved", a.Reason, a.Version, a.At, a.Lapsed})
+			past = append(past, PastReview{a.By, "approved", a.Reason, a.Version, a.At, a.Lapsed})
 		}
 	}
 	for _, r := range p.Review.Rejections {
 		if !r.Blocks(p.Review.Version) {
-			past = append(past, pastReview{r.By, "rejected", r.Comment, r.Version, r.At, false})
+			past = append(past, PastReview{r.By, "rejected", r.Comment, r.Version, r.At, false})
 		}
 	}
-	slices.SortStableFunc(past, func(a, b pastReview) int { return b.At.Compare(a.At) })
+	slices.SortStableFunc(past, func(a, b PastReview) int { return b.At.Compare(a.At) })
 	return past
 }
 
 // Allows reports whether the viewer's rights and the approvals permit a state transition now. A new run is offered even
 // without approval, because its page says whom to ask.
-func (p rightsPart) Allows(step client.Step) bool {
+func (p RightsPart) Allows(step client.Step) bool {
 	// The only approver of a draft may not also start it.
 	lacksApproval := p.Review.Waits || step == client.Start && p.Mine && len(p.Agreed) == 1
 	servesTreatments := step == client.Start || step == client.Resume || step == client.SwitchOn && p.started
 	return p.MayChange && (!lacksApproval || !servesTreatments)
 }
 
-func changeApproval(v *visit) (err error) {
-	ctx, cancel := v.pageContext()
+func changeApproval(v *Visit) (err error) {
+	ctx, cancel := v.PageContext()
 	defer cancel()
-	key := v.r.PathValue("key")
+	key := v.Request.PathValue("key")
 	refused := "Your approval was not recorded"
-	switch v.r.PostFormValue("do") {
+	switch v.Request.PostFormValue("do") {
 	case "withdraw":
-		_, err = v.api.Approvals().Withdraw(ctx, key)
+		_, err = v.API.Approvals().Withdraw(ctx, key)
 	case "reject":
 		refused = "Your rejection was not recorded"
-		_, err = v.api.Approvals().Reject(ctx, key, versionOf(v.r), normalizeInput(v.r.PostFormValue("comment")))
+		_, err = v.API.Approvals().Reject(ctx, key, VersionOf(v.Request), NormalizeInput(v.Request.PostFormValue("comment")))
 	default:
-		_, err = v.api.Approvals().Approve(ctx, key, versionOf(v.r), v.r.PostFormValue("reason"))
+		_, err = v.API.Approvals().Approve(ctx, key, VersionOf(v.Request), v.Request.PostFormValue("reason"))
 	}
-	if p, ok := asProblem(err); ok && p.Type == client.ProblemStaleETag {
-		return &client.Problem{Status: p.Status, Title: refused, Detail: problemText(p)}
+	if p, ok := AsProblem(err); ok && p.Type == client.ProblemStaleETag {
+		return &client.Problem{Status: p.Status, Title: refused, Detail: ProblemText(p)}
 	} else if ok && p.Field == "comment" {
 		return &client.Problem{Status: p.Status, Title: refused, Detail: "the comment " + p.Detail}
 	}
 	if err != nil {
 		return err
 	}
-	return v.redirect(Root + "experiments/" + url.PathEscape(key))
+	return v.Redirect(Root + "experiments/" + url.PathEscape(key))
 }

@@ -1,8 +1,8 @@
 package console
 
 // clusterRoutes returns the routes of the Cluster section.
-func clusterRoutes() map[string]handler {
-	return map[string]handler{
+func clusterRoutes() map[string]Handler {
+	return map[string]Handler{
 		"GET cluster":             serveCluster,
 		"GET cluster/now":         serveClusterNow,
 		"GET cluster/reach":       serveReachability,

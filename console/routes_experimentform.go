@@ -1,8 +1,8 @@
 package console
 
 // experimentFormRoutes returns the routes of the form that creates and edits an experiment.
-func experimentFormRoutes() map[string]handler {
-	return map[string]handler{
+func experimentFormRoutes() map[string]Handler {
+	return map[string]Handler{
 		"GET new-experiment":          serveNewExperiment,
 		"POST new-experiment":         createExperiment,
 		"GET experiments/{key}/edit":  editExperiment,

@@ -1,8 +1,8 @@
 package console
 
 // experimentListRoutes returns the routes of the pages that list experiments.
-func experimentListRoutes() map[string]handler {
-	return map[string]handler{
+func experimentListRoutes() map[string]Handler {
+	return map[string]Handler{
 		"GET experiments":               serveExperiments,
 		"GET experiments/{key}/summary": serveSummary,
 		"GET overview":                  serveOverview,

@@ -1,8 +1,8 @@
 package console
 
 // experimentPageRoutes returns the routes of an experiment's tabs, of share links, of holdout results and of time series.
-func experimentPageRoutes() map[string]handler {
-	return map[string]handler{
+func experimentPageRoutes() map[string]Handler {
+	return map[string]Handler{
 		"GET figures":                     serveSeries,
 		"GET figures/series.csv":          serveSeriesCSV,
 		"GET experiments/{key}":           serveExperiment,

@@ -3,8 +3,8 @@ package console
 import "github.com/xpd-platform/xpd/experiment"
 
 // libraryRoutes returns the routes for shared metrics, domains and segments. The store files keeps uploaded ID lists.
-func libraryRoutes(files *uploadStore) map[string]handler {
-	return map[string]handler{
+func libraryRoutes(files *Store) map[string]Handler {
+	return map[string]Handler{
 		"GET metrics":                 listSharedMetrics,
 		"GET new-metric":              editSharedMetric,
 		"POST new-metric":             editSharedMetric,
@@ -16,12 +16,12 @@ func libraryRoutes(files *uploadStore) map[string]handler {
 		"GET domains/{key}":           editDomain,
 		"POST domains/{key}":          editDomain,
 		"GET segments":                listSegments,
-		"GET new-segment":             withStore(files, editSegment),
-		"POST new-segment":            withStore(files, editSegment),
-		"GET segments/{key}":          withStore(files, editSegment),
-		"POST segments/{key}":         withStore(files, editSegment),
-		"POST upload/segments/{key}":  withUpload(withStore(files, editSegment)),
-		"GET segments/{key}/restore":  restoreVersion(experiment.TargetSegment),
-		"POST segments/{key}/restore": restoreVersion(experiment.TargetSegment),
+		"GET new-segment":             WithStore(files, editSegment),
+		"POST new-segment":            WithStore(files, editSegment),
+		"GET segments/{key}":          WithStore(files, editSegment),
+		"POST segments/{key}":         WithStore(files, editSegment),
+		"POST upload/segments/{key}":  WithUpload(WithStore(files, editSegment)),
+		"GET segments/{key}/restore":  RestoreVersion(experiment.TargetSegment),
+		"POST segments/{key}/restore": RestoreVersion(experiment.TargetSegment),
 	}
 }

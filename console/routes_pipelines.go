@@ -1,8 +1,8 @@
 package console
 
 // pipelineRoutes returns the routes for feeds, sinks and SQL tracking.
-func pipelineRoutes() map[string]handler {
-	return map[string]handler{
+func pipelineRoutes() map[string]Handler {
+	return map[string]Handler{
 		"GET sinks":         serveSinks,
 		"GET tracking":      serveTracking,
 		"POST sinks":        changeSink,

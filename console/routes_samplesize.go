@@ -1,8 +1,8 @@
 package console
 
 // sampleSizeRoutes returns the route of the sample size calculator.
-func sampleSizeRoutes() map[string]handler {
-	return map[string]handler{
+func sampleSizeRoutes() map[string]Handler {
+	return map[string]Handler{
 		"GET power": servePower,
 	}
 }

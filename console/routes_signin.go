@@ -1,8 +1,8 @@
 package console
 
 // signInRoutes returns the routes that sign users in and out.
-func signInRoutes() map[string]handler {
-	return map[string]handler{
+func signInRoutes() map[string]Handler {
+	return map[string]Handler{
 		"GET sign-in":               serveSignIn,
 		"POST sign-in":              signIn,
 		"GET sign-in/oidc":          beginOIDC,

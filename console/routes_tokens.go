@@ -1,8 +1,8 @@
 package console
 
 // tokenRoutes returns the routes that manage tokens and console users.
-func tokenRoutes() map[string]handler {
-	return map[string]handler{
+func tokenRoutes() map[string]Handler {
+	return map[string]Handler{
 		"GET access":         tokensPage,
 		"POST access":        createToken,
 		"GET access/revoke":  revokeForm,

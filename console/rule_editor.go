@@ -32,25 +32,25 @@ func builderInput(field, part string) string {
 	return field[:strings.LastIndex(field, ".")+1] + "condition." + part
 }
 
-// extendRule returns the submitted text of a rule, with the changes from the rule's builder. Every button of a form
+// ExtendRule returns the submitted text of a rule, with the changes from the rule's builder. Every button of a form
 // applies the builder, so that a condition is not lost if the user previews the form without pressing "Add condition". If
-// the condition is invalid, extendRule does not add it, and records the problem in errs.
-func (c formChoices) extendRule(v *visit, errs *formErrors, ruleField string) string {
-	posted := func(part string) string { return v.posted(builderInput(ruleField, part)) }
+// the condition is invalid, ExtendRule does not add it, and records the problem in errs.
+func (c Choices) ExtendRule(v *Visit, errs *Errors, ruleField string) string {
+	posted := func(part string) string { return v.Posted(builderInput(ruleField, part)) }
 	typed := builderForm{rulebuilder.Condition{Attribute: posted("attribute"), Operator: posted("operator"), Value: posted("value")}, posted("segment"), posted("join")}
 	rule, join := removeCondition(v, errs, ruleField), rulebuilder.And
 	if typed.Join == "or" {
 		join = rulebuilder.Or
 	}
-	pressed := v.posted("do") == addConditionButton+ruleField
+	pressed := v.Posted("do") == addConditionButton+ruleField
 	if typed.Attribute != "" || typed.Value != "" || pressed && typed.Segment == "" {
-		text, err := typed.Build(attributeType(c.received, typed.Attribute))
+		text, err := typed.Build(AttributeType(c.received, typed.Attribute))
 		if err != nil {
 			field, reason := "value", err.Error()
 			if invalid, ok := errors.AsType[*experiment.InvalidError](err); ok {
 				field, reason = invalid.Field, invalid.Reason
 			}
-			errs.Problems[builderInput(ruleField, field)], c.rejected[ruleField] = sentence(reason), typed
+			errs.Problems[builderInput(ruleField, field)], c.rejected[ruleField] = Sentence(reason), typed
 			return rule
 		}
 		rule = join(rule, text)
@@ -65,13 +65,13 @@ func (c formChoices) extendRule(v *visit, errs *formErrors, ruleField string) st
 }
 
 // removeCondition returns the submitted text of a rule, without the condition whose Remove button was pressed.
-func removeCondition(v *visit, errs *formErrors, ruleField string) string {
-	rule := v.posted(ruleField)
-	if !strings.HasPrefix(v.posted("do"), removeConditionButton+ruleField+" ") {
+func removeCondition(v *Visit, errs *Errors, ruleField string) string {
+	rule := v.Posted(ruleField)
+	if !strings.HasPrefix(v.Posted("do"), removeConditionButton+ruleField+" ") {
 		return rule
 	}
 	errs.Focus = ruleField
-	index, err := strconv.Atoi(strings.TrimPrefix(v.posted("do"), removeButtonPrefix(ruleField, rule)))
+	index, err := strconv.Atoi(strings.TrimPrefix(v.Posted("do"), removeButtonPrefix(ruleField, rule)))
 	if err != nil {
 		errs.Problems[ruleField] = "No condition was removed, because you have also edited the rule's text. Select Remove again."
 		return rule
@@ -82,17 +82,17 @@ func removeCondition(v *visit, errs *formErrors, ruleField string) string {
 // removeButtonPrefix returns the value of a Remove button without the condition's index. The checksum reveals an edit of the rule,
 // after which the index could refer to another condition.
 func removeButtonPrefix(ruleField, rule string) string {
-	return fmt.Sprintf("%s%s %x ", removeConditionButton, ruleField, crc32.ChecksumIEEE([]byte(normalizeInput(rule))))
+	return fmt.Sprintf("%s%s %x ", removeConditionButton, ruleField, crc32.ChecksumIEEE([]byte(NormalizeInput(rule))))
 }
 
-// pressedBuilderButton reports whether the form was submitted with a button of a rule builder.
-func pressedBuilderButton(v *visit) bool {
-	return strings.HasPrefix(v.posted("do"), addConditionButton) || strings.HasPrefix(v.posted("do"), removeConditionButton)
+// PressedBuilderButton reports whether the form was submitted with a button of a rule builder.
+func PressedBuilderButton(v *Visit) bool {
+	return strings.HasPrefix(v.Posted("do"), addConditionButton) || strings.HasPrefix(v.Posted("do"), removeConditionButton)
 }
 
-// ruleEditor is the template data for a rule's text field, its conditions and its builder.
-type ruleEditor struct {
-	Rule, Attribute, Operator, Value, Segment, Join input
+// RuleEditor is the template data for a rule's text field, its conditions and its builder.
+type RuleEditor struct {
+	Rule, Attribute, Operator, Value, Segment, Join Input
 
 	Outline    *ruleOutline // nil if the rule is empty or invalid
 	Unreceived []string     // the rule's attributes that no request has had
@@ -114,22 +114,22 @@ func newRuleOutline(o rulebuilder.Outline, buttonPrefix string) ruleOutline {
 }
 
 // RuleEditor returns the template data for the rule in the given input.
-func (c formChoices) RuleEditor(rule input) ruleEditor {
+func (c Choices) RuleEditor(rule Input) RuleEditor {
 	typed := c.rejected[rule.Name]
-	newInput := func(part, label, value string) input {
+	newInput := func(part, label, value string) Input {
 		return rule.form.Input(builderInput(rule.Name, part), label, value, "")
 	}
-	var operators []option
+	var operators []Option
 	for _, o := range rulebuilder.Operators() {
-		operators = append(operators, option{o.Key, o.Label})
+		operators = append(operators, Option{o.Key, o.Label})
 	}
-	e := ruleEditor{
+	e := RuleEditor{
 		Rule:      rule,
 		Attribute: newInput("attribute", "Attribute", typed.Attribute).Suggesting("attribute-names"),
 		Operator:  newInput("operator", "Operator", typed.Operator).Offering(operators...),
 		Value:     newInput("value", "Attribute value", typed.Value),
 		Segment:   newInput("segment", "Segment", typed.Segment).Offering(c.listSegmentOptions()...),
-		Join:      newInput("join", "Join to the rule with", typed.Join).Offering(option{"and", "and"}, option{"or", "or"}),
+		Join:      newInput("join", "Join to the rule with", typed.Join).Offering(Option{"and", "and"}, Option{"or", "or"}),
 	}
 	compiled, err := targeting.Compile(rule.Value)
 	if err != nil {
@@ -145,19 +145,19 @@ func (c formChoices) RuleEditor(rule input) ruleEditor {
 }
 
 // listSegmentOptions returns the choices of a builder's segment input, or nil if there are no segments.
-func (c formChoices) listSegmentOptions() []option {
+func (c Choices) listSegmentOptions() []Option {
 	if len(c.segments) == 0 {
 		return nil
 	}
-	options := []option{{"", "none"}}
-	for _, g := range c.segments[:min(len(c.segments), maxOptions)] {
-		options = append(options, option{g.Key, "is in " + g.Key}, option{"!" + g.Key, "is not in " + g.Key})
+	options := []Option{{"", "none"}}
+	for _, g := range c.segments[:min(len(c.segments), MaxOptions)] {
+		options = append(options, Option{g.Key, "is in " + g.Key}, Option{"!" + g.Key, "is not in " + g.Key})
 	}
 	return options
 }
 
-// compileRule checks a new targeting rule against the limits and compiles it.
-func compileRule(text string) (experiment.Rule, error) {
+// CompileRule checks a new targeting rule against the limits and compiles it.
+func CompileRule(text string) (experiment.Rule, error) {
 	if err := targeting.CheckLimits(text); err != nil {
 		return nil, err
 	}

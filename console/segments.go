@@ -12,25 +12,25 @@ import (
 	"github.com/xpd-platform/xpd/internal/access"
 )
 
-func listSegments(v *visit) error {
-	ctx, cancel := v.pageContext()
+func listSegments(v *Visit) error {
+	ctx, cancel := v.PageContext()
 	defer cancel()
-	rows, err := segmentRows(ctx, v)
+	rows, err := SegmentRows(ctx, v)
 	if err != nil {
 		return err
 	}
-	return v.show(http.StatusOK, "segments", "Segments", rows)
+	return v.Show(http.StatusOK, "segments", "Segments", rows)
 }
 
 // segmentPage is the page that shows a segment, with one form for its rule and one for its list of IDs.
 type segmentPage struct {
-	targetForm
+	State
 
-	Is                     segmentRow // the stored segment
+	Is                     SegmentRow // the stored segment
 	Key, Description, Rule string     // the input of the form for the rule
 	Type, IDs              string     // the input of the form for the list: the unit type, and one ID per line
 	Column                 string     // the heading or the number of the ID column, if the list is a table
-	Choices                formChoices
+	Choices                Choices
 
 	ListReason         string
 	Upload, UploadName string // the ID and the name of the file of IDs that the preview has read
@@ -42,36 +42,36 @@ func (p *segmentPage) IsUnused() bool {
 	return len(p.Usage.Experiments)+len(p.Usage.Flags)+len(p.Usage.Segments)+len(p.Usage.Proposals) == 0
 }
 
-func editSegment(v *visit, files *uploadStore) error {
-	rows, err := segmentRows(v.ctx, v)
+func editSegment(v *Visit, files *Store) error {
+	rows, err := SegmentRows(v.Ctx, v)
 	if err != nil {
 		return err
 	}
-	find := func(key string) int { return slices.IndexFunc(rows, func(g segmentRow) bool { return g.Key == key }) }
-	p, title := &segmentPage{targetForm: newTargetForm(v), Type: "user", Choices: loadChoices(v.ctx, v)}, "New segment"
-	if key := v.r.PathValue("key"); !p.New {
+	find := func(key string) int { return slices.IndexFunc(rows, func(g SegmentRow) bool { return g.Key == key }) }
+	p, title := &segmentPage{State: NewState(v), Type: "user", Choices: LoadChoices(v.Ctx, v)}, "New segment"
+	if key := v.Request.PathValue("key"); !p.New {
 		if find(key) < 0 {
-			return showDeleted(v, experiment.TargetSegment, key, v.may(access.RoleExperimenter))
+			return ShowDeleted(v, experiment.TargetSegment, key, v.May(access.RoleExperimenter))
 		}
 		p.Is, title = rows[find(key)], key
 		p.Users, p.Usage = p.Is.Users, p.Is.Usage
-		if err := p.loadHistory(v.ctx, v, experiment.TargetSegment, key, v.may(access.RoleExperimenter)); err != nil {
+		if err := p.LoadHistory(v.Ctx, v, experiment.TargetSegment, key, v.May(access.RoleExperimenter)); err != nil {
 			return err
 		}
 	}
 	p.Key, p.Description, p.Rule = p.Is.Key, p.Is.Description, p.Is.Rule
 	done := ""
-	switch button := cmp.Or(v.posted("confirm"), v.posted("do")); {
+	switch button := cmp.Or(v.Posted("confirm"), v.Posted("do")); {
 	case button == "list" || button == "empty":
 		p.Version = p.Is.Version
 		done, err = p.replaceList(v, files, button)
 	case button == "delete":
 		p.Version = p.Is.Version
-		if err = v.api.Targets().DeleteSegment(v.ctx, p.Key); err == nil {
-			return v.redirect(Root + "segments?done=segment-deleted")
+		if err = v.API.Targets().DeleteSegment(v.Ctx, p.Key); err == nil {
+			return v.Redirect(Root + "segments?done=segment-deleted")
 		}
-		err = p.addAPIError(err)
-	case v.isPost():
+		err = p.AddAPIError(err)
+	case v.IsPost():
 		done, err = p.save(v, func(key string) bool { return find(key) >= 0 })
 	default:
 		p.Version = p.Is.Version
@@ -80,36 +80,36 @@ func editSegment(v *visit, files *uploadStore) error {
 		return err
 	}
 	if done != "" {
-		return v.redirect(Root + "segments/" + url.PathEscape(p.Key) + "?done=" + done)
+		return v.Redirect(Root + "segments/" + url.PathEscape(p.Key) + "?done=" + done)
 	}
-	return v.show(p.status(), "segment", title, p)
+	return v.Show(p.Status(), "segment", title, p)
 }
 
 // save saves the form and returns the key of the confirmation message. After a validation error or a dry run, it returns ""
 // and leaves the problems or the preview in p. The function taken reports whether a segment key already exists.
-func (p *segmentPage) save(v *visit, taken func(string) bool) (done string, err error) {
-	p.Description, p.Rule = v.posted("description"), p.Choices.extendRule(v, &p.formErrors, "rule")
+func (p *segmentPage) save(v *Visit, taken func(string) bool) (done string, err error) {
+	p.Description, p.Rule = v.Posted("description"), p.Choices.ExtendRule(v, &p.Errors, "rule")
 	if p.New {
-		p.Key = v.posted("key")
+		p.Key = v.Posted("key")
 	}
-	if pressedBuilderButton(v) {
+	if PressedBuilderButton(v) {
 		return "", nil
 	}
 	if p.New {
-		if key := p.newKey("key", p.Key, taken); !p.hasErrors() {
+		if key := p.NewKey("key", p.Key, taken); !p.HasErrors() {
 			p.Key = key
 		}
 	}
-	if p.hasErrors() {
+	if p.HasErrors() {
 		return "", nil
 	}
-	g := experiment.Segment{Key: p.Key, Description: p.Description, Rule: keepIfUnchanged(p.Rule, p.Is.Rule)}
-	saved, err := p.saveIfPreviewed(v.ctx, v, func(ctx context.Context) (any, error) {
-		_, err := v.api.Targets().PutSegment(ctx, g, p.Version)
+	g := experiment.Segment{Key: p.Key, Description: p.Description, Rule: KeepIfUnchanged(p.Rule, p.Is.Rule)}
+	saved, err := p.SaveIfPreviewed(v.Ctx, v, func(ctx context.Context) (any, error) {
+		_, err := v.API.Targets().PutSegment(ctx, g, p.Version)
 		return g, err
 	})
 	if err != nil {
-		return "", p.addAPIError(err, "key", "description", "rule", "reason")
+		return "", p.AddAPIError(err, "key", "description", "rule", "reason")
 	}
 	if saved {
 		return "saved", nil
@@ -119,7 +119,7 @@ func (p *segmentPage) save(v *visit, taken func(string) bool) (done string, err 
 		criteria = "match its rule or " + criteria
 	}
 	text := fmt.Sprintf("The segment contains all units that %s. Targeting rules refer to the segment as segment(%q).", criteria, g.Key)
-	p.setPreview(text, experiment.SegmentChanges(p.Is.Segment, g, experiment.ListChange{}))
-	p.addImpact(v)
+	p.SetPreview(text, experiment.SegmentChanges(p.Is.Segment, g, experiment.ListChange{}))
+	p.AddImpact(v)
 	return "", nil
 }

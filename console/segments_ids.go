@@ -4,18 +4,18 @@ import "github.com/xpd-platform/xpd/console/internal/idlist"
 
 // readListedIDs returns the IDs in a form's uploaded file and in its input "ids". If there are none, or if the input is invalid,
 // readListedIDs records a problem.
-func readListedIDs(v *visit, p problems, uploaded []byte, unitType string) []string {
-	column := v.posted("column")
+func readListedIDs(v *Visit, p Problems, uploaded []byte, unitType string) []string {
+	column := v.Posted("column")
 	ids, err := idlist.Read(uploaded, unitType, column)
 	if err != nil {
-		p["ids"] = "The file was not accepted. " + sentence(err.Error())
+		p["ids"] = "The file was not accepted. " + Sentence(err.Error())
 		return nil
 	}
 	if len(ids) > 0 { // The column refers to the file.
 		column = ""
 	}
-	typed, err := idlist.Read([]byte(v.posted("ids")), unitType, column)
-	if p.record("ids", err); err == nil && len(ids)+len(typed) == 0 {
+	typed, err := idlist.Read([]byte(v.Posted("ids")), unitType, column)
+	if p.Record("ids", err); err == nil && len(ids)+len(typed) == 0 {
 		p["ids"] = "Enter one ID per line, or select a file of IDs."
 	}
 	return append(ids, typed...)

@@ -16,57 +16,57 @@ type listPreview struct {
 	Text     string
 	Button   string // the value of the button that confirms: list or empty
 	Warnings []string
-	Impact   *impactView
+	Impact   *ImpactView
 }
 
 // readUpload returns the content of the uploaded file of IDs, if there is one. A browser sends a file only once, so readUpload keeps
 // the file for the confirmation.
-func (p *segmentPage) readUpload(v *visit, files *uploadStore) ([]byte, error) {
-	upload := files.get(v.csrfToken, v.posted("upload"))
-	if file, header, err := v.r.FormFile("file"); err == nil {
-		upload, err = files.put(v.csrfToken, header.Filename, file)
+func (p *segmentPage) readUpload(v *Visit, files *Store) ([]byte, error) {
+	upload := files.Get(v.CSRFToken, v.Posted("upload"))
+	if file, header, err := v.Request.FormFile("file"); err == nil {
+		upload, err = files.Put(v.CSRFToken, header.Filename, file)
 		if err := errors.Join(err, file.Close()); err != nil {
 			return nil, err
 		}
 	}
 	if upload == nil {
-		if v.posted("upload") != "" {
+		if v.Posted("upload") != "" {
 			p.Problems["ids"] = "The uploaded file has expired. Select the file again."
 		}
 		return nil, nil
 	}
-	p.Upload, p.UploadName = upload.id, upload.name
-	return os.ReadFile(upload.path())
+	p.Upload, p.UploadName = upload.ID, upload.Name
+	return os.ReadFile(upload.Path())
 }
 
 // replaceList previews replacing the segment's list, or clearing the list if button is "empty". If the user has confirmed the same
 // preview, replaceList makes the change and returns the key of the confirmation message.
-func (p *segmentPage) replaceList(v *visit, files *uploadStore, button string) (done string, err error) {
-	p.Type, p.IDs, p.Column, p.ListReason = v.posted("type"), v.posted("ids"), v.posted("column"), v.posted("list_reason")
+func (p *segmentPage) replaceList(v *Visit, files *Store, button string) (done string, err error) {
+	p.Type, p.IDs, p.Column, p.ListReason = v.Posted("type"), v.Posted("ids"), v.Posted("column"), v.Posted("list_reason")
 	var ids []string
 	if button != "empty" {
 		uploaded, err := p.readUpload(v, files)
-		if err != nil || p.hasErrors() {
+		if err != nil || p.HasErrors() {
 			return "", err
 		}
-		if ids = readListedIDs(v, p.Problems, uploaded, keyFrom(p.Type)); p.hasErrors() {
+		if ids = readListedIDs(v, p.Problems, uploaded, KeyFrom(p.Type)); p.HasErrors() {
 			return "", nil
 		}
 	}
 	var impact experiment.Impact
 	var g client.ChangedSegment
 	note := experiment.Note{Reason: p.ListReason, Impact: &impact}
-	replaced, err := v.applyIfPreviewed(v.ctx, note, v.posted("confirm") == button, func(ctx context.Context) (_ any, err error) {
-		g, err = v.api.Targets().ReplaceList(ctx, p.Key, keyFrom(p.Type), ids, p.Is.Version)
+	replaced, err := v.ApplyIfPreviewed(v.Ctx, note, v.Posted("confirm") == button, func(ctx context.Context) (_ any, err error) {
+		g, err = v.API.Targets().ReplaceList(ctx, p.Key, KeyFrom(p.Type), ids, p.Is.Version)
 		return []any{p.Type, ids, p.Is.Version, len(experiment.Biased(g.Changes))}, err
 	})
 	if err != nil {
-		return "", p.addAPIError(err, "type")
+		return "", p.AddAPIError(err, "type")
 	}
 	if replaced {
 		return "listed", nil
 	}
-	affectsRuns := len(p.Users.listLiveKeys()) > 0
+	affectsRuns := len(p.Users.ListLiveKeys()) > 0
 	for i, f := range impact.Flags {
 		affectsRuns = affectsRuns || len(f.Biases) > 0
 		if len(experiment.Biased(g.Changes)) == 0 { // The impact does not know which IDs are enrolled.
@@ -74,16 +74,16 @@ func (p *segmentPage) replaceList(v *visit, files *uploadStore, button string) (
 		}
 	}
 	p.ListPreview = &listPreview{
-		Text: describeListChange(p.Is.Listed, g), Button: button, Warnings: formatWarnings(g.Warnings),
-		Impact: describeImpactIfRelevant(v, impact, len(p.Usage.Flags) > 0),
+		Text: describeListChange(p.Is.Listed, g), Button: button, Warnings: FormatWarnings(g.Warnings),
+		Impact: DescribeImpactIfRelevant(v, impact, len(p.Usage.Flags) > 0),
 	}
 	for _, c := range g.Changes { // The API's explanation counts the enrolled IDs.
 		switch {
 		case !affectsRuns:
 		case c.Effect == experiment.EffectBias:
-			p.ListPreview.Warnings = append(p.ListPreview.Warnings, sentence(c.Why))
+			p.ListPreview.Warnings = append(p.ListPreview.Warnings, Sentence(c.Why))
 		default:
-			p.ListPreview.Text += " " + sentence(c.Why)
+			p.ListPreview.Text += " " + Sentence(c.Why)
 		}
 	}
 	return "", nil

@@ -40,37 +40,38 @@ type Options struct {
 
 // The timeouts of pages, and the size limit of forms. A page reports an API call that takes longer as a timeout.
 const (
-	pageTimeout   = 10 * time.Second
-	reportTimeout = 45 * time.Second
+	PageTimeout   = 10 * time.Second
+	ReportTimeout = 45 * time.Second
 	maxFormBytes  = 256 << 10
 )
 
-type console struct {
+// Server holds the options and the templates that all requests share.
+type Server struct {
 	Options
 
-	pages   pages
+	pages   Templates
 	origins *http.CrossOriginProtection
 
-	ssoFailures logQuota
+	SSOFailures LogQuota
 }
 
-// newServer returns a server that renders the given templates.
-func newServer(o Options, templates pages) *console {
+// NewServer returns a server that renders the given templates.
+func NewServer(o Options, templates Templates) *Server {
 	if o.Now == nil {
 		o.Now = time.Now
 	}
-	return &console{Options: o, pages: templates, origins: http.NewCrossOriginProtection()}
+	return &Server{Options: o, pages: templates, origins: http.NewCrossOriginProtection()}
 }
 
-// logQuota limits the log entries for failed sign-ins, which anybody can cause.
-type logQuota struct {
+// LogQuota limits the log entries for failed sign-ins, which anybody can cause.
+type LogQuota struct {
 	mu     sync.Mutex
 	minute time.Time
 	used   int
 }
 
-// allow counts a log entry, and reports whether the current minute's quota covers it.
-func (q *logQuota) allow(now time.Time) bool {
+// Allow counts a log entry, and reports whether the current minute's quota covers it.
+func (q *LogQuota) Allow(now time.Time) bool {
 	const perMinute = 60
 	q.mu.Lock()
 	defer q.mu.Unlock()

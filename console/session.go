@@ -24,11 +24,11 @@ const (
 // errCSRF means that a form did not come from a console page.
 var errCSRF = errors.New("the form did not come from the console, or was loaded before you signed in: go back and submit the form again")
 
-// newCookie returns an HttpOnly, same-site cookie for the console's paths. An empty value deletes the cookie.
-func (v *visit) newCookie(name, value string, life time.Duration) *http.Cookie {
+// NewCookie returns an HttpOnly, same-site cookie for the console's paths. An empty value deletes the cookie.
+func (v *Visit) NewCookie(name, value string, life time.Duration) *http.Cookie {
 	// A proxy in front of xpd may terminate TLS.
-	secure := v.r.TLS != nil || strings.HasPrefix(v.r.Header.Get("Origin"), "https://") ||
-		strings.HasPrefix(v.r.URL.Path, oidcPath) && strings.HasPrefix(v.c.ExternalOrigin, "https://")
+	secure := v.Request.TLS != nil || strings.HasPrefix(v.Request.Header.Get("Origin"), "https://") ||
+		strings.HasPrefix(v.Request.URL.Path, OIDCPath) && strings.HasPrefix(v.Server.ExternalOrigin, "https://")
 	age := int(life / time.Second)
 	if value == "" {
 		age = -1
@@ -38,7 +38,8 @@ func (v *visit) newCookie(name, value string, life time.Duration) *http.Cookie {
 	}
 }
 
-func cookieValue(r *http.Request, name string) string {
+// CookieValue returns the value of a cookie, or "" if the request lacks the cookie.
+func CookieValue(r *http.Request, name string) string {
 	c, err := r.Cookie(name)
 	if err != nil {
 		return ""
@@ -48,34 +49,34 @@ func cookieValue(r *http.Request, name string) string {
 
 // ensureCSRFToken returns the token that this browser's forms must include to prevent cross-site request forgery. It sets the
 // cookie first if the browser has none.
-func (v *visit) ensureCSRFToken() string {
-	if existing := cookieValue(v.r, formCookie); len(existing) >= len(rand.Text()) {
+func (v *Visit) ensureCSRFToken() string {
+	if existing := CookieValue(v.Request, formCookie); len(existing) >= len(rand.Text()) {
 		return existing
 	}
 	token := rand.Text()
-	http.SetCookie(v.w, v.newCookie(formCookie, token, 30*24*time.Hour))
+	http.SetCookie(v.Writer, v.NewCookie(formCookie, token, 30*24*time.Hour))
 	return token
 }
 
 // checkCSRF returns errCSRF for a form that did not come from a console page.
-func (c *console) checkCSRF(r *http.Request) error {
-	existing := cookieValue(r, formCookie)
+func (c *Server) checkCSRF(r *http.Request) error {
+	existing := CookieValue(r, formCookie)
 	if c.origins.Check(r) != nil || existing == "" || subtle.ConstantTimeCompare([]byte(existing), []byte(r.PostFormValue("form"))) != 1 {
 		return errCSRF
 	}
 	return nil
 }
 
-// mayUseConsole reports whether roles allow any page of the console.
-func mayUseConsole(roles []access.Role) bool {
+// MayUseConsole reports whether roles allow any page of the console.
+func MayUseConsole(roles []access.Role) bool {
 	return slices.ContainsFunc(roles, func(r access.Role) bool { return r != access.RolePage && r != access.RoleMetrics })
 }
 
-// startSession gives the browser a new session and a new CSRF token. It returns the path to open, which is next or the
+// StartSession gives the browser a new session and a new CSRF token. It returns the path to open, which is next or the
 // first page that roles allow.
-func (v *visit) startSession(started string, roles []access.Role, next string) string {
-	v.replaceSession(started)
-	http.SetCookie(v.w, v.newCookie(formCookie, rand.Text(), 30*24*time.Hour))
+func (v *Visit) StartSession(started string, roles []access.Role, next string) string {
+	v.ReplaceSession(started)
+	http.SetCookie(v.Writer, v.NewCookie(formCookie, rand.Text(), 30*24*time.Hour))
 	if next == Root {
 		return firstPage(roles)
 	}
@@ -85,7 +86,7 @@ func (v *visit) startSession(started string, roles []access.Role, next string) s
 // firstPage returns the first page that roles allow.
 func firstPage(roles []access.Role) string {
 	switch {
-	case access.Has(roles, readerRoles()...):
+	case access.Has(roles, ReaderRoles()...):
 		return Root + "experiments"
 	case slices.Contains(roles, access.RoleDBA):
 		return Root + "cluster"
@@ -97,30 +98,30 @@ func firstPage(roles []access.Role) string {
 	return Root + "customers"
 }
 
-// replaceSession ends the browser's session on all nodes, and sets the cookie to the session next, which may be empty.
-func (v *visit) replaceSession(next string) {
-	v.c.Sessions.End(v.ctx, cookieValue(v.r, sessionCookie))
-	http.SetCookie(v.w, v.newCookie(sessionCookie, next, session.Lifetime))
-	if cookieValue(v.r, tokenCookie) != "" {
-		http.SetCookie(v.w, v.newCookie(tokenCookie, "", 0))
+// ReplaceSession ends the browser's session on all nodes, and sets the cookie to the session next, which may be empty.
+func (v *Visit) ReplaceSession(next string) {
+	v.Server.Sessions.End(v.Ctx, CookieValue(v.Request, sessionCookie))
+	http.SetCookie(v.Writer, v.NewCookie(sessionCookie, next, session.Lifetime))
+	if CookieValue(v.Request, tokenCookie) != "" {
+		http.SetCookie(v.Writer, v.NewCookie(tokenCookie, "", 0))
 	}
 }
 
 // The paths of a sign-in with OpenID Connect. Operators register the callback's URL at their provider.
 const (
-	oidcPath         = Root + "sign-in/oidc"
-	oidcCallbackPath = oidcPath + "/callback"
+	OIDCPath         = Root + "sign-in/oidc"
+	OIDCCallbackPath = OIDCPath + "/callback"
 )
 
 // resumeUserSession makes the visit act as the user of the browser's OpenID Connect session, if the session is valid and
 // the user still has access.
-func resumeUserSession(v *visit) {
-	signIn, ok := v.c.Sessions.User(v.ctx, cookieValue(v.r, sessionCookie))
+func resumeUserSession(v *Visit) {
+	signIn, ok := v.Server.Sessions.User(v.Ctx, CookieValue(v.Request, sessionCookie))
 	if !ok {
 		return
 	}
-	user := access.Principal{Name: signIn.Name, Roles: v.c.Tokens.SignInRoles(v.c.GroupRoles, signIn)}
-	if mayUseConsole(user.Roles) {
+	user := access.Principal{Name: signIn.Name, Roles: v.Server.Tokens.SignInRoles(v.Server.GroupRoles, signIn)}
+	if MayUseConsole(user.Roles) {
 		v.actAs(user)
 	}
 }

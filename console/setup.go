@@ -16,10 +16,10 @@ import (
 type setupPage struct {
 	experiment.ReceivedNames
 
-	Experiments []option           // the experiments to choose from
+	Experiments []Option           // the experiments to choose from
 	Experiment  *client.Experiment // nil if the snippet has placeholders
 	Goal        string             // describes the experiment's first goal, if there is one
-	Values      []treatmentValues  // the parameters of each treatment that has any
+	Values      []TreatmentValues  // the parameters of each treatment that has any
 
 	SDKs    []snippets.SDK
 	SDK     snippets.SDK
@@ -27,47 +27,47 @@ type setupPage struct {
 	Snippet snippets.Snippet
 }
 
-func serveSetup(v *visit) (err error) {
-	ctx, cancel := v.pageContext()
+func serveSetup(v *Visit) (err error) {
+	ctx, cancel := v.PageContext()
 	defer cancel()
 	p := &setupPage{SDKs: snippets.SDKs(), Params: placeholderParams(v)}
-	i := slices.IndexFunc(p.SDKs, func(s snippets.SDK) bool { return s.Key == cmp.Or(v.r.FormValue("sdk"), p.SDKs[0].Key) })
+	i := slices.IndexFunc(p.SDKs, func(s snippets.SDK) bool { return s.Key == cmp.Or(v.Request.FormValue("sdk"), p.SDKs[0].Key) })
 	if i < 0 {
-		return errNoPage
+		return ErrNoPage
 	}
 	p.SDK = p.SDKs[i]
-	if p.ReceivedNames, err = v.api.ReceivedNames(ctx); err != nil {
+	if p.ReceivedNames, err = v.API.ReceivedNames(ctx); err != nil {
 		return err
 	}
-	if err := p.loadExperiments(ctx, v.api, v.r.FormValue("experiment")); err != nil {
+	if err := p.loadExperiments(ctx, v.API, v.Request.FormValue("experiment")); err != nil {
 		return err
 	}
 	if p.Snippet, err = snippets.Render(p.SDK.Key, p.Params); err != nil {
 		return err
 	}
-	return v.show(http.StatusOK, "setup", "SDK set-up", p)
+	return v.Show(http.StatusOK, "setup", "SDK set-up", p)
 }
 
 // serveReceivedNames renders the part of the set-up page that is refreshed periodically.
-func serveReceivedNames(v *visit) error {
-	ctx, cancel := v.pageContext()
+func serveReceivedNames(v *Visit) error {
+	ctx, cancel := v.PageContext()
 	defer cancel()
-	received, err := v.api.ReceivedNames(ctx)
+	received, err := v.API.ReceivedNames(ctx)
 	if err != nil {
 		return err
 	}
-	return v.render(http.StatusOK, "setup", "received", "", &setupPage{ReceivedNames: received})
+	return v.Render(http.StatusOK, "setup", "received", "", &setupPage{ReceivedNames: received})
 }
 
 // placeholderParams returns the values for a snippet that is not about an existing experiment. The address is the one at
 // which the viewer reaches the console.
-func placeholderParams(v *visit) snippets.Params {
-	scheme, proxyScheme := "http://", v.r.Header.Get("X-Forwarded-Proto")
-	if proxyScheme == "https" || proxyScheme == "" && v.r.TLS != nil {
+func placeholderParams(v *Visit) snippets.Params {
+	scheme, proxyScheme := "http://", v.Request.Header.Get("X-Forwarded-Proto")
+	if proxyScheme == "https" || proxyScheme == "" && v.Request.TLS != nil {
 		scheme = "https://"
 	}
 	return snippets.Params{
-		Address: scheme + v.r.Host, NeedsToken: v.c.Tokens != nil, PrivateCA: v.r.TLS != nil && proxyScheme == "",
+		Address: scheme + v.Request.Host, NeedsToken: v.Server.Tokens != nil, PrivateCA: v.Request.TLS != nil && proxyScheme == "",
 		Experiment: "my_experiment", UnitType: "user", Treatments: []string{"new"}, Event: experiment.EventPurchase,
 		Attributes: []experiment.ReceivedName{{Name: "country"}},
 	}
@@ -83,15 +83,15 @@ func (p *setupPage) loadExperiments(ctx context.Context, api *client.Client, key
 		if e.Key == key {
 			p.Experiment = &e
 		}
-		if e.Key == key || (e.State == experiment.StateDraft || e.State.Live()) && len(p.Experiments) < maxOptions {
-			p.Experiments = append(p.Experiments, option{Key: e.Key, Text: e.Title()})
+		if e.Key == key || (e.State == experiment.StateDraft || e.State.Live()) && len(p.Experiments) < MaxOptions {
+			p.Experiments = append(p.Experiments, Option{Key: e.Key, Text: e.Title()})
 		}
 	}
 	switch {
 	case key == "":
 		return nil
 	case p.Experiment == nil:
-		return notFoundError("experiment", key)
+		return NotFoundError("experiment", key)
 	}
 	layer, err := api.Layer(ctx, p.Experiment.Layer)
 	if err == nil {
@@ -108,17 +108,17 @@ func (p *setupPage) fillIn(d experiment.Definition, unitType string) {
 			p.Params.Treatments = append(p.Params.Treatments, t.Key)
 		}
 		if len(t.Values) > 0 {
-			p.Values = append(p.Values, treatmentValues{Treatment: t.Key, Values: jsonValues(t.Values)})
+			p.Values = append(p.Values, TreatmentValues{Treatment: t.Key, Values: JSONValues(t.Values)})
 		}
 	}
 	if len(d.Metrics) > 0 {
 		goal := d.Metrics[max(0, slices.IndexFunc(d.Metrics, experiment.Metric.IsGoal))]
-		p.Goal, p.Params.Event, p.Params.EventHasValue = describeMetric(goal), goal.Event, goal.Kind.Traits().NeedsValue
+		p.Goal, p.Params.Event, p.Params.EventHasValue = Describe(goal), goal.Event, goal.Kind.Traits().NeedsValue
 	}
 	if rule, err := targeting.Compile(d.Eligible); err == nil && len(rule.Attributes()) > 0 { // An empty rule does not compile.
 		p.Params.Attributes = nil
 		for _, name := range rule.Attributes() {
-			p.Params.Attributes = append(p.Params.Attributes, experiment.ReceivedName{Name: name, Type: attributeType(p.ReceivedNames, name)})
+			p.Params.Attributes = append(p.Params.Attributes, experiment.ReceivedName{Name: name, Type: AttributeType(p.ReceivedNames, name)})
 		}
 	}
 }

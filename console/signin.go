@@ -17,53 +17,53 @@ type signInPage struct {
 	OIDCUnavailable bool   // single sign-on fails for all users, so the token form is shown
 }
 
-func showSignIn(v *visit, status int, page signInPage) error {
-	page.OIDC = v.c.OIDC != nil
-	return v.show(status, "sign-in", "Sign in", page)
+func showSignIn(v *Visit, status int, page signInPage) error {
+	page.OIDC = v.Server.OIDC != nil
+	return v.Show(status, "sign-in", "Sign in", page)
 }
 
-func serveSignIn(v *visit) error {
-	if v.c.Tokens == nil || v.ssoUser != "" {
-		return v.redirect(Root)
+func serveSignIn(v *Visit) error {
+	if v.Server.Tokens == nil || v.SSOUser != "" {
+		return v.Redirect(Root)
 	}
-	return showSignIn(v, http.StatusOK, signInPage{Next: safeRedirectTarget(v.r.FormValue("next")), Unsaved: v.r.FormValue("unsaved") != ""})
+	return showSignIn(v, http.StatusOK, signInPage{Next: safeRedirectTarget(v.Request.FormValue("next")), Unsaved: v.Request.FormValue("unsaved") != ""})
 }
 
 // signIn starts a session. It does not use the database, because a DBA must be able to sign in during an outage.
-func signIn(v *visit) error {
-	if v.c.Tokens == nil || v.ssoUser != "" {
-		return v.redirect(Root)
+func signIn(v *Visit) error {
+	if v.Server.Tokens == nil || v.SSOUser != "" {
+		return v.Redirect(Root)
 	}
-	token, next := strings.TrimSpace(v.r.PostFormValue("token")), safeRedirectTarget(v.r.PostFormValue("next"))
-	roles := v.c.Tokens.Roles(token, v.c.Now())
-	if !mayUseConsole(roles) {
+	token, next := strings.TrimSpace(v.Request.PostFormValue("token")), safeRedirectTarget(v.Request.PostFormValue("next"))
+	roles := v.Server.Tokens.Roles(token, v.Server.Now())
+	if !MayUseConsole(roles) {
 		return showSignIn(v, http.StatusUnprocessableEntity, signInPage{Next: next, Problem: explainRefusedToken(v, token)})
 	}
-	return v.redirect(v.startSession(v.c.Sessions.Begin(token), roles, next))
+	return v.Redirect(v.StartSession(v.Server.Sessions.Begin(token), roles, next))
 }
 
 // explainRefusedToken returns the message for a failed sign-in. It sends the token to the API, which also counts and
 // logs invalid tokens.
-func explainRefusedToken(v *visit, token string) string {
+func explainRefusedToken(v *Visit, token string) string {
 	if token == "" {
 		return "Enter your access token."
 	}
-	api, err := v.c.apiClient(v.r, token)
+	api, err := v.Server.APIClient(v.Request, token)
 	if err != nil {
 		return "This is not a valid token. A token starts with xpd_ and contains no spaces."
 	}
-	_, err = api.Layers(v.ctx)
-	if p, ok := asProblem(err); ok && p.Status != http.StatusForbidden {
-		return sentence(p.Detail)
+	_, err = api.Layers(v.Ctx)
+	if p, ok := AsProblem(err); ok && p.Status != http.StatusForbidden {
+		return Sentence(p.Detail)
 	}
 	return "This token does not grant access to the console. Ask for a token with the role viewer, experimenter, assign or dba."
 }
 
-func signOut(v *visit) error {
-	if v.c.Tokens != nil {
-		v.replaceSession("")
+func signOut(v *Visit) error {
+	if v.Server.Tokens != nil {
+		v.ReplaceSession("")
 	}
-	return v.redirect(Root + "sign-in")
+	return v.Redirect(Root + "sign-in")
 }
 
 // safeRedirectTarget returns next if it is a path within the console, and Root otherwise. This prevents open redirects.

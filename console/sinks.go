@@ -20,48 +20,48 @@ type sinksPage struct {
 type sinkRow struct {
 	pipeline.Status
 
-	Label label
+	Label Label
 	Kept  string // the size of the backlog, and its limit
 }
 
-func serveSinks(v *visit) error { return showSinks(v, http.StatusOK, sinksPage{}) }
+func serveSinks(v *Visit) error { return showSinks(v, http.StatusOK, sinksPage{}) }
 
-func showSinks(v *visit, status int, page sinksPage) error {
-	ctx, cancel := v.pageContext()
+func showSinks(v *Visit, status int, page sinksPage) error {
+	ctx, cancel := v.PageContext()
 	defer cancel()
-	list, err := v.api.Sinks().List(ctx)
+	list, err := v.API.Sinks().List(ctx)
 	if err != nil {
 		return err
 	}
 	page.Place = list.Place
 	for _, s := range list.Sinks {
-		row := sinkRow{Status: s, Label: label{Class: "ok", Sign: "✓", Text: s.State()}, Kept: words.Size(s.Backlog) + " of " + words.Size(s.MaxBacklog)}
+		row := sinkRow{Status: s, Label: Label{Class: "ok", Sign: "✓", Text: s.State()}, Kept: words.Size(s.Backlog) + " of " + words.Size(s.MaxBacklog)}
 		switch {
 		case s.Error != "":
-			row.Label = label{Class: "critical", Sign: "⚠", Text: s.State()}
+			row.Label = Label{Class: "critical", Sign: "⚠", Text: s.State()}
 		case s.Paused:
-			row.Label = label{Class: "paused", Sign: "‖", Text: s.State()}
+			row.Label = Label{Class: "paused", Sign: "‖", Text: s.State()}
 		case s.State() == "lagging":
-			row.Label = label{Class: "warning", Sign: "!", Text: s.State()}
+			row.Label = Label{Class: "warning", Sign: "!", Text: s.State()}
 		case s.Copying != "":
-			row.Label = label{Class: "", Sign: "…", Text: s.State()}
+			row.Label = Label{Class: "", Sign: "…", Text: s.State()}
 		}
 		page.Sinks = append(page.Sinks, row)
 	}
-	return v.show(status, "sinks", "Sinks", page)
+	return v.Show(status, "sinks", "Sinks", page)
 }
 
-func changeSink(v *visit) error {
-	sinks, name, page := v.api.Sinks(), strings.TrimSpace(v.r.PostFormValue("name")), sinksPage{}
-	if v.r.PostFormValue("do") == "add" { // the address is not shown again, because it may contain credentials
+func changeSink(v *Visit) error {
+	sinks, name, page := v.API.Sinks(), strings.TrimSpace(v.Request.PostFormValue("name")), sinksPage{}
+	if v.Request.PostFormValue("do") == "add" { // the address is not shown again, because it may contain credentials
 		page.Adding, page.Name = true, name
 	}
 	refuse := func(reason string) error {
 		page.Problem = "Nothing was changed: " + reason
 		return showSinks(v, http.StatusUnprocessableEntity, page)
 	}
-	invalid := problems{}
-	from := invalid.parseTime("from", v.posted("from"), nil, v.zone)
+	invalid := Problems{}
+	from := invalid.ParseTime("from", v.Posted("from"), nil, v.Zone)
 	if len(invalid) > 0 {
 		return refuse("the start time is invalid. " + invalid["from"])
 	}
@@ -69,23 +69,23 @@ func changeSink(v *visit) error {
 	if err != nil {
 		return refuse(err.Error())
 	}
-	switch v.r.PostFormValue("do") {
+	switch v.Request.PostFormValue("do") {
 	case "add":
-		_, err = sinks.Add(v.ctx, pipeline.Addition{Sink: pipeline.Sink{Name: name, To: v.r.PostFormValue("to")}, From: from})
+		_, err = sinks.Add(v.Ctx, pipeline.Addition{Sink: pipeline.Sink{Name: name, To: v.Request.PostFormValue("to")}, From: from})
 	case "pause":
-		_, err = sinks.Pause(v.ctx, name)
+		_, err = sinks.Pause(v.Ctx, name)
 	case "resume":
-		_, err = sinks.Resume(v.ctx, name)
+		_, err = sinks.Resume(v.Ctx, name)
 	case "replay":
-		_, err = sinks.Replay(v.ctx, name, pipeline.Replay{From: from})
+		_, err = sinks.Replay(v.Ctx, name, pipeline.Replay{From: from})
 	default:
-		return errNoPage
+		return ErrNoPage
 	}
-	if p, isProblem := asProblem(err); isProblem && (p.Status == http.StatusUnprocessableEntity || p.Status == http.StatusConflict) {
+	if p, isProblem := AsProblem(err); isProblem && (p.Status == http.StatusUnprocessableEntity || p.Status == http.StatusConflict) {
 		return refuse(p.Detail)
 	}
 	if err != nil {
 		return err
 	}
-	return v.redirect(Root + "sinks?done=changed")
+	return v.Redirect(Root + "sinks?done=changed")
 }

@@ -7,19 +7,19 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 )
 
-// freeSlots returns the slots of a layer that are not owned by any experiment other than key.
-func freeSlots(layer, key string, experiments []client.Experiment) []experiment.SlotRange {
+// FreeSlots returns the slots of a layer that are not owned by any experiment other than key.
+func FreeSlots(layer, key string, experiments []client.Experiment) []experiment.SlotRange {
 	var taken []experiment.SlotRange
 	for _, e := range experiments {
 		if e.Layer == layer && e.Key != key && e.State.OwnsSlots() {
 			taken = append(taken, e.Slots...)
 		}
 	}
-	return subtractSlots([]experiment.SlotRange{{From: 0, To: experiment.SlotCount}}, taken)
+	return SubtractSlots([]experiment.SlotRange{{From: 0, To: experiment.SlotCount}}, taken)
 }
 
-// subtractSlots returns the slots of a that are not in b, in their original order.
-func subtractSlots(a, b []experiment.SlotRange) []experiment.SlotRange {
+// SubtractSlots returns the slots of a that are not in b, in their original order.
+func SubtractSlots(a, b []experiment.SlotRange) []experiment.SlotRange {
 	for _, removed := range b {
 		var left []experiment.SlotRange
 		for _, r := range a {
@@ -34,11 +34,11 @@ func subtractSlots(a, b []experiment.SlotRange) []experiment.SlotRange {
 	return a
 }
 
-// allocateSlots returns count slots. It uses the owned slots first, so that as few units as possible join or leave, and
+// AllocateSlots returns count slots. It uses the owned slots first, so that as few units as possible join or leave, and
 // then free slots. It returns fewer slots if there are not enough.
-func allocateSlots(owned, free []experiment.SlotRange, count int) []experiment.SlotRange {
+func AllocateSlots(owned, free []experiment.SlotRange, count int) []experiment.SlotRange {
 	out := []experiment.SlotRange{} // the API distinguishes an empty list from null
-	for _, r := range slices.Concat(owned, subtractSlots(free, owned)) {
+	for _, r := range slices.Concat(owned, SubtractSlots(free, owned)) {
 		r.To = min(r.To, r.From+count)
 		count -= r.To - r.From
 		if r.From < r.To {

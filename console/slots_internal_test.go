@@ -30,7 +30,7 @@ func TestAllocateSlots(t *testing.T) {
 		{"b", []experiment.SlotRange{r(0, 500), r(9000, 10000)}, 1501, []experiment.SlotRange{r(0, 501), r(9000, 10000)}},
 	}
 	for _, tt := range tests {
-		if diff := cmp.Diff(tt.got, allocateSlots(tt.has, freeSlots("page", tt.key, all), tt.want)); diff != "" {
+		if diff := cmp.Diff(tt.got, AllocateSlots(tt.has, FreeSlots("page", tt.key, all), tt.want)); diff != "" {
 			t.Errorf("%s, %d (-want +got):\n%s", tt.key, tt.want, diff)
 		}
 	}

@@ -17,31 +17,31 @@ const maxNextBytes = 2000
 
 // beginOIDC sends the browser to the provider. The sign-in page links here instead of submitting a form, because the
 // Content Security Policy forbids a form to redirect to another origin.
-func beginOIDC(v *visit) error {
-	if v.c.OIDC == nil {
-		return errNoPage
+func beginOIDC(v *Visit) error {
+	if v.Server.OIDC == nil {
+		return ErrNoPage
 	}
-	query := v.r.URL.Query()
+	query := v.Request.URL.Query()
 	next := safeRedirectTarget(query.Get("next"))
 	if len(next) > maxNextBytes {
 		next = Root
 	}
-	origin := externalOrigin(v.c, v.r)
+	origin := externalOrigin(v.Server, v.Request)
 	// The cookie must belong to the host of the callback. Only one redirect is tried, because a proxy may change the host.
-	if _, host, _ := strings.Cut(origin, "://"); !strings.EqualFold(host, v.r.Host) && !query.Has("moved") {
-		return v.redirect(origin + oidcPath + "?" + url.Values{"next": {next}, "moved": {"1"}}.Encode())
+	if _, host, _ := strings.Cut(origin, "://"); !strings.EqualFold(host, v.Request.Host) && !query.Has("moved") {
+		return v.Redirect(origin + OIDCPath + "?" + url.Values{"next": {next}, "moved": {"1"}}.Encode())
 	}
-	attempt, authURL, err := v.c.OIDC.Begin(v.ctx, origin+oidcCallbackPath)
+	attempt, authURL, err := v.Server.OIDC.Begin(v.Ctx, origin+OIDCCallbackPath)
 	if err != nil {
 		return showOIDCError(v, next, err)
 	}
 	state := strings.Join([]string{attempt.State, attempt.Nonce, attempt.Verifier, attempt.RedirectURL, next}, "\n")
-	http.SetCookie(v.w, attemptCookie(v, attempt.State, v.c.Sessions.SealAttempt(state)))
-	return v.redirect(authURL)
+	http.SetCookie(v.Writer, attemptCookie(v, attempt.State, v.Server.Sessions.SealAttempt(state)))
+	return v.Redirect(authURL)
 }
 
 // externalOrigin returns the origin at which the browser finishes a sign-in.
-func externalOrigin(c *console, r *http.Request) string {
+func externalOrigin(c *Server, r *http.Request) string {
 	switch {
 	case c.ExternalOrigin != "":
 		return c.ExternalOrigin
@@ -57,31 +57,31 @@ func attemptCookieName(state string) string { return "xpd_sign_in_" + state[:min
 
 // attemptCookie returns the cookie that stores an unfinished sign-in. An empty value deletes the cookie. The cookie is
 // SameSite=Lax, because the provider's redirect is a cross-site request.
-func attemptCookie(v *visit, state, value string) *http.Cookie {
-	cookie := v.newCookie(attemptCookieName(state), value, session.AttemptLifetime) //nolint:gosec // see newCookie
-	cookie.Path, cookie.SameSite = oidcCallbackPath, http.SameSiteLaxMode
+func attemptCookie(v *Visit, state, value string) *http.Cookie {
+	cookie := v.NewCookie(attemptCookieName(state), value, session.AttemptLifetime) //nolint:gosec // see NewCookie
+	cookie.Path, cookie.SameSite = OIDCCallbackPath, http.SameSiteLaxMode
 	return cookie
 }
 
 // takeAttempt returns the unfinished sign-in that the callback refers to, and deletes its cookie. If this browser has no
 // such sign-in, the Attempt is empty and matches no response.
-func takeAttempt(v *visit) (attempt openid.Attempt, next string) {
-	sealed := cookieValue(v.r, attemptCookieName(v.r.URL.Query().Get("state")))
-	fields := strings.Split(v.c.Sessions.OpenAttempt(sealed), "\n")
+func takeAttempt(v *Visit) (attempt openid.Attempt, next string) {
+	sealed := CookieValue(v.Request, attemptCookieName(v.Request.URL.Query().Get("state")))
+	fields := strings.Split(v.Server.Sessions.OpenAttempt(sealed), "\n")
 	if len(fields) != 5 {
 		return openid.Attempt{}, Root
 	}
-	http.SetCookie(v.w, attemptCookie(v, fields[0], ""))
+	http.SetCookie(v.Writer, attemptCookie(v, fields[0], ""))
 	return openid.Attempt{State: fields[0], Nonce: fields[1], Verifier: fields[2], RedirectURL: fields[3]}, fields[4]
 }
 
 // finishOIDC handles the provider's redirect, and starts a session. Like signIn, it does not use the database.
-func finishOIDC(v *visit) error {
-	if v.c.OIDC == nil {
-		return errNoPage
+func finishOIDC(v *Visit) error {
+	if v.Server.OIDC == nil {
+		return ErrNoPage
 	}
 	attempt, next := takeAttempt(v)
-	user, err := v.c.OIDC.Finish(v.ctx, attempt, v.r.URL.Query())
+	user, err := v.Server.OIDC.Finish(v.Ctx, attempt, v.Request.URL.Query())
 	if err != nil {
 		return showOIDCError(v, next, err)
 	}
@@ -89,24 +89,24 @@ func finishOIDC(v *visit) error {
 		return showOIDCError(v, next, &openid.Error{Message: fmt.Sprintf("xpd cannot use the name %.200q, because a name must be one line "+
 			"of at most 200 bytes without a comma: ask an admin to choose another --oidc-name-claim", user.Name)})
 	}
-	signIn := access.SignIn{Name: user.Name, Account: user.Account, Groups: v.c.GroupRoles.Mapped(user.Groups)}
-	if hasIndividualRoles := len(v.c.Tokens.SignInRoles(nil, signIn)) > 0; user.GroupsOmitted && !hasIndividualRoles {
+	signIn := access.SignIn{Name: user.Name, Account: user.Account, Groups: v.Server.GroupRoles.Mapped(user.Groups)}
+	if hasIndividualRoles := len(v.Server.Tokens.SignInRoles(nil, signIn)) > 0; user.GroupsOmitted && !hasIndividualRoles {
 		return showOIDCError(v, next, &openid.Error{Message: "the identity provider did not send the groups of " + user.Name + ", because there are too many: " +
 			"ask an admin to give you individual roles, or to make the provider send only the groups that xpd uses"})
 	}
-	roles := v.c.Tokens.SignInRoles(v.c.GroupRoles, signIn)
+	roles := v.Server.Tokens.SignInRoles(v.Server.GroupRoles, signIn)
 	// A known user's sign-in is recorded even without roles, so that the user's sessions and approvals lose the former
 	// roles. Strangers are not recorded.
 	var started string
-	if _, known := v.c.Sessions.LatestSignIn(user.Name); known || len(roles)+len(signIn.Groups) > 0 {
-		started = v.c.Sessions.BeginUser(v.ctx, signIn)
+	if _, known := v.Server.Sessions.LatestSignIn(user.Name); known || len(roles)+len(signIn.Groups) > 0 {
+		started = v.Server.Sessions.BeginUser(v.Ctx, signIn)
 	}
-	if !mayUseConsole(roles) {
-		return showOIDCError(v, next, explainMissingRole(user, v.c.GroupRoles.RolesOf(signIn.Groups)))
+	if !MayUseConsole(roles) {
+		return showOIDCError(v, next, explainMissingRole(user, v.Server.GroupRoles.RolesOf(signIn.Groups)))
 	}
-	v.c.Logger.InfoContext(v.ctx, "console user signed in", "name", user.Name, "roles", roles, "source", v.r.RemoteAddr)
+	v.Server.Logger.InfoContext(v.Ctx, "console user signed in", "name", user.Name, "roles", roles, "source", v.Request.RemoteAddr)
 	// After a redirect, the request could still count as cross-site, and the browser would withhold the session's cookie.
-	refreshTo(v.w, v.startSession(started, roles, next))
+	RefreshTo(v.Writer, v.StartSession(started, roles, next))
 	return nil
 }
 
@@ -116,7 +116,7 @@ func explainMissingRole(user openid.User, groupRoles []access.Role) error {
 	const maxShown = 10
 	reason := "the identity provider sent no groups"
 	switch n := len(user.Groups); {
-	case mayUseConsole(groupRoles):
+	case MayUseConsole(groupRoles):
 		return &openid.Error{Message: "an admin has blocked the user " + user.Name + ": ask an admin to restore your access"}
 	case n > maxShown:
 		reason = fmt.Sprintf("none of your groups (%.500s and %d more) grants access", strings.Join(user.Groups[:maxShown], ", "), n-maxShown)
@@ -128,17 +128,17 @@ func explainMissingRole(user openid.User, groupRoles []access.Role) error {
 }
 
 // showOIDCError logs a failed sign-in, and explains it on the sign-in page.
-func showOIDCError(v *visit, next string, err error) error {
+func showOIDCError(v *Visit, next string, err error) error {
 	failure, ok := errors.AsType[*openid.Error](err)
 	if !ok {
 		return err
 	}
-	if v.c.ssoFailures.allow(v.c.Now()) {
-		v.c.Logger.WarnContext(v.ctx, "single sign-on failed", "source", v.r.RemoteAddr, "error", err)
+	if v.Server.SSOFailures.Allow(v.Server.Now()) {
+		v.Server.Logger.WarnContext(v.Ctx, "single sign-on failed", "source", v.Request.RemoteAddr, "error", err)
 	}
 	status := http.StatusForbidden
 	if failure.Unavailable {
 		status = http.StatusServiceUnavailable
 	}
-	return showSignIn(v, status, signInPage{Next: next, OIDCProblem: sentence(failure.Message), OIDCUnavailable: failure.Unavailable})
+	return showSignIn(v, status, signInPage{Next: next, OIDCProblem: Sentence(failure.Message), OIDCUnavailable: failure.Unavailable})
 }

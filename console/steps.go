@@ -15,8 +15,8 @@ import (
 	"github.com/xpd-platform/xpd/report/content"
 )
 
-// stepLink links to the confirmation page of a state transition.
-type stepLink struct {
+// StepLink links to the confirmation page of a state transition.
+type StepLink struct {
 	Step  client.Step // the transition
 	Name  string      // the button text
 	Class string      // the CSS class
@@ -77,15 +77,15 @@ func textsInState(s client.Step, state experiment.State) stepTexts {
 	return texts
 }
 
-// stepsFrom returns a link for every transition that the API allows.
-func stepsFrom(e client.Experiment) []stepLink {
-	var links []stepLink
+// StepsFrom returns a link for every transition that the API allows.
+func StepsFrom(e client.Experiment) []StepLink {
+	var links []StepLink
 	for _, t := range experiment.Transitions() {
 		if !t.Available(e.State, e.SwitchedOff) {
 			continue
 		}
 		texts := textsInState(client.Step(t.Name), e.State)
-		link := stepLink{Step: client.Step(t.Name), Name: texts.Button}
+		link := StepLink{Step: client.Step(t.Name), Name: texts.Button}
 		if t.Step.To == experiment.StateRunning {
 			link.Class = "primary"
 		}
@@ -105,22 +105,22 @@ type stepPage struct {
 	Better     string // the winning treatment according to the report
 	Answer     string // the report's verdict
 	AnswerLate bool   // the report is being computed, so the browser script fetches Answer afterwards
-	Preview    []change
+	Preview    []Change
 	Problem    string
 
 	Warnings []string // from the dry run
 
-	Audience string      // who gets a shipped treatment: tested or everyone
-	Outside  []string    // describes who is outside the tested audience; if empty, there is no choice
-	Plan     *launchPlan // before a start: what goes live
+	Audience string   // who gets a shipped treatment: tested or everyone
+	Outside  []string // describes who is outside the tested audience; if empty, there is no choice
+	Plan     *Plan    // before a start: what goes live
 
 	AsksConclusion bool // the stop form has a field for the conclusion, because the run has none yet
 	Conclusion     string
 
-	Flags  experimentFlags
-	Impact *impactView // the flags that the step affects; for a stop, only after the user has chosen an outcome
+	Flags  ExperimentFlags
+	Impact *ImpactView // the flags that the step affects; for a stop, only after the user has chosen an outcome
 
-	Rollouts   []liveRollout // before a stop: what the experiment ships now
+	Rollouts   []LiveRollout // before a stop: what the experiment ships now
 	Percent    string        // the percentage of the rollout through the flags
 	LiveChoice string        // the choice that leaves all rollouts as they are, if there is one
 
@@ -156,32 +156,32 @@ func (p *stepPage) HaltOptions() []haltOption {
 	if len(p.Flags) > 0 {
 		options[1].Effect = "Use this when a treatment causes harm. The experiment's units get the control's value or the flag's default at once. You can switch on again."
 	}
-	available := stepsFrom(p.Experiment)
+	available := StepsFrom(p.Experiment)
 	for i, o := range options {
-		options[i].Linked = o.Step != p.Step && slices.ContainsFunc(available, func(l stepLink) bool { return l.Step == o.Step })
+		options[i].Linked = o.Step != p.Step && slices.ContainsFunc(available, func(l StepLink) bool { return l.Step == o.Step })
 	}
 	return options
 }
 
-func serveStepForm(v *visit) error {
+func serveStepForm(v *Visit) error {
 	return showStepForm(v, http.StatusOK, "", nil)
 }
 
 // showStepForm renders the confirmation page of a state transition, with a preview of its effect. A stop has a preview only
 // after the user has chosen an outcome, and stop is nil until then.
-func showStepForm(v *visit, status int, problem string, stop *stopPreview) error {
-	ctx, cancel := v.pageContext()
+func showStepForm(v *Visit, status int, problem string, stop *stopPreview) error {
+	ctx, cancel := v.PageContext()
 	defer cancel()
-	page := &stepPage{Step: client.Step(v.r.PathValue("step")), Problem: problem, Reason: v.r.PostFormValue("reason"), Outcome: v.r.PostFormValue("outcome")}
+	page := &stepPage{Step: client.Step(v.Request.PathValue("step")), Problem: problem, Reason: v.Request.PostFormValue("reason"), Outcome: v.Request.PostFormValue("outcome")}
 	if _, known := textsOf(page.Step); !known {
-		return errNoPage
+		return ErrNoPage
 	}
 	var err error
-	if page.Experiment, err = v.api.Experiment(ctx, v.r.PathValue("key")); err != nil {
+	if page.Experiment, err = v.API.Experiment(ctx, v.Request.PathValue("key")); err != nil {
 		return err
 	}
 	page.stepTexts = textsInState(page.Step, page.State)
-	if page.Flags, err = fetchExperimentFlags(ctx, v.api, page.Experiment); err != nil {
+	if page.Flags, err = FetchExperimentFlags(ctx, v.API, page.Experiment); err != nil {
 		return err
 	}
 	if stop != nil {
@@ -190,8 +190,8 @@ func showStepForm(v *visit, status int, problem string, stop *stopPreview) error
 	if err := page.addAudience(ctx, v); err != nil {
 		return err
 	}
-	if at := page.Start; page.Step == client.Start && at != nil && at.After(v.c.Now()) {
-		page.Explain = "No unit is enrolled before " + dayAndTime(*at, v.zone) + ". From then on, each eligible unit gets a treatment and keeps it."
+	if at := page.Start; page.Step == client.Start && at != nil && at.After(v.Server.Now()) {
+		page.Explain = "No unit is enrolled before " + DayAndTime(*at, v.Zone) + ". From then on, each eligible unit gets a treatment and keeps it."
 	}
 	if page.Step == client.SwitchOn && page.State == experiment.StateStopped && !page.Experiment.Outcome.Keep {
 		page.Explain = explainStoppedSwitchOn(page.Experiment.Outcome)
@@ -204,22 +204,22 @@ func showStepForm(v *visit, status int, problem string, stop *stopPreview) error
 	} else if err := page.addDryRun(ctx, v); err != nil {
 		return err
 	}
-	return v.show(status, "step", page.Button+" "+page.Title(), page)
+	return v.Show(status, "step", page.Button+" "+page.Title(), page)
 }
 
 // addDryRun adds the effects of the step, or the reason why the API would refuse the step.
-func (p *stepPage) addDryRun(ctx context.Context, v *visit) error {
+func (p *stepPage) addDryRun(ctx context.Context, v *Visit) error {
 	var impact experiment.Impact
-	dryRun, err := v.api.MoveExperiment(experiment.WithNote(ctx, experiment.Note{DryRun: true, Impact: &impact}), p.Key, p.Step, p.Version)
+	dryRun, err := v.API.MoveExperiment(experiment.WithNote(ctx, experiment.Note{DryRun: true, Impact: &impact}), p.Key, p.Step, p.Version)
 	p.Warnings = append(p.archiveWarnings(), dependentWarnings(dryRun.Warnings)...)
 	// A user who may change the experiment can still lack the right to change one of its flags.
-	if refusal, ok := asProblem(err); ok && refusal.Status < http.StatusInternalServerError && (refusal.Status != http.StatusForbidden || v.mayChange(p.Owner)) {
-		p.Problem = cmp.Or(p.Problem, sentence(refusal.Detail))
+	if refusal, ok := AsProblem(err); ok && refusal.Status < http.StatusInternalServerError && (refusal.Status != http.StatusForbidden || v.MayChange(p.Owner)) {
+		p.Problem = cmp.Or(p.Problem, Sentence(refusal.Detail))
 		return nil
 	}
-	v.confirmPreview(false, p.Step, impact)
-	p.Impact = describeImpactIfRelevant(v, impact, len(p.Flags) > 0)
-	p.Preview = p.Impact.correctEffects(newChanges(dryRun.Changes))
+	v.ConfirmPreview(false, p.Step, impact)
+	p.Impact = DescribeImpactIfRelevant(v, impact, len(p.Flags) > 0)
+	p.Preview = p.Impact.CorrectEffects(NewChanges(dryRun.Changes))
 	return err
 }
 
@@ -258,19 +258,19 @@ func dependentWarnings(warnings []string) (out []string) {
 }
 
 // addAudience adds which units a start or a shipped treatment would affect.
-func (p *stepPage) addAudience(ctx context.Context, v *visit) (err error) {
+func (p *stepPage) addAudience(ctx context.Context, v *Visit) (err error) {
 	if p.Step == client.Start {
-		p.Plan, err = loadLaunchPlan(ctx, v, p.Definition, loadLaunchSummary(ctx, v, p.Definition))
+		p.Plan, err = LoadPlan(ctx, v, p.Definition, LoadSummary(ctx, v, p.Definition))
 	}
 	if p.Step != client.Stop {
 		return err
 	}
-	layer, domains, err := layerAndDomains(ctx, v, p.Layer)
+	layer, domains, err := LayerAndDomains(ctx, v, p.Layer)
 	if err != nil {
 		return err
 	}
 	p.Outside = p.OutsideAudience([]experiment.Layer{{Key: layer.Key, Domain: layer.Domain}}, domains)
-	if p.Audience = v.r.PostFormValue("audience"); p.Audience == "" && p.Experiment.Outcome.ShipsToEveryone() {
+	if p.Audience = v.Request.PostFormValue("audience"); p.Audience == "" && p.Experiment.Outcome.ShipsToEveryone() {
 		p.Audience = "everyone"
 	}
 	p.addRollouts(v)
@@ -278,19 +278,19 @@ func (p *stepPage) addAudience(ctx context.Context, v *visit) (err error) {
 }
 
 // addConclusion adds the field for the written conclusion, unless the run already has a conclusion.
-func (p *stepPage) addConclusion(ctx context.Context, v *visit) error {
-	stored, err := loadConclusion(ctx, v.api, p.Experiment, 0, true)
-	p.Conclusion = normalizeInput(v.r.PostFormValue("conclusion"))
+func (p *stepPage) addConclusion(ctx context.Context, v *Visit) error {
+	stored, err := LoadConclusion(ctx, v.API, p.Experiment, 0, true)
+	p.Conclusion = NormalizeInput(v.Request.PostFormValue("conclusion"))
 	p.AsksConclusion = p.Run != nil && (stored.Saved == nil || p.Conclusion != "")
 	return err
 }
 
 // addRecommendation adds the report's verdict, and preselects the outcome of an experiment that has already stopped. A
 // first stop has no preselected outcome, so that a user who means to ship cannot revert by accident.
-func (p *stepPage) addRecommendation(ctx context.Context, v *visit) {
-	ctx, cancel := context.WithTimeout(ctx, min(v.timeBudget(), budgetWithoutScript))
+func (p *stepPage) addRecommendation(ctx context.Context, v *Visit) {
+	ctx, cancel := context.WithTimeout(ctx, min(v.TimeBudget(), BudgetWithoutScript))
 	defer cancel()
-	r, err := v.api.Report(ctx, p.Key)
+	r, err := v.API.Report(ctx, p.Key)
 	p.AnswerLate = err != nil && ctx.Err() != nil
 	if err == nil { // without a report, no verdict is shown
 		content.NamesOf(p.Definition).Put(&r) // replace keys with display names
@@ -308,18 +308,18 @@ func (p *stepPage) addRecommendation(ctx context.Context, v *visit) {
 }
 
 // takeStep applies the state transition that the user confirmed.
-func takeStep(v *visit) error {
-	key, step := v.r.PathValue("key"), client.Step(v.r.PathValue("step"))
+func takeStep(v *Visit) error {
+	key, step := v.Request.PathValue("key"), client.Step(v.Request.PathValue("step"))
 	if _, known := textsOf(step); !known {
-		return errNoPage
+		return ErrNoPage
 	}
-	ctx, cancel := v.pageContext()
+	ctx, cancel := v.PageContext()
 	defer cancel()
-	ctx = experiment.WithNote(ctx, experiment.Note{Reason: v.r.PostFormValue("reason")})
-	version := versionOf(v.r)
-	conclusion := normalizeInput(v.r.PostFormValue("conclusion"))
+	ctx = experiment.WithNote(ctx, experiment.Note{Reason: v.Request.PostFormValue("reason")})
+	version := VersionOf(v.Request)
+	conclusion := NormalizeInput(v.Request.PostFormValue("conclusion"))
 	if invalid, ok := errors.AsType[*experiment.InvalidError](experiment.Conclusion{Text: conclusion}.Validate()); ok && conclusion != "" {
-		return showStepForm(v, http.StatusUnprocessableEntity, "Nothing was changed. "+sentence("the conclusion "+invalid.Reason), nil)
+		return showStepForm(v, http.StatusUnprocessableEntity, "Nothing was changed. "+Sentence("the conclusion "+invalid.Reason), nil)
 	}
 	var err error
 	switch step { //nolint:exhaustive // the default covers all other steps
@@ -331,11 +331,11 @@ func takeStep(v *visit) error {
 			_, err = stopExperiment(ctx, v, key, version)
 		}
 	case client.SwitchOff: // The kill switch never waits for another preview.
-		_, err = v.api.MoveExperiment(ctx, key, step, version)
+		_, err = v.API.MoveExperiment(ctx, key, step, version)
 	default:
 		var applied bool
-		applied, err = v.applyIfPreviewed(ctx, experiment.NoteOf(ctx), true, func(ctx context.Context) (any, error) {
-			_, err := v.api.MoveExperiment(ctx, key, step, version)
+		applied, err = v.ApplyIfPreviewed(ctx, experiment.NoteOf(ctx), true, func(ctx context.Context) (any, error) {
+			_, err := v.API.MoveExperiment(ctx, key, step, version)
 			return step, err
 		})
 		if err == nil && !applied {
@@ -343,41 +343,41 @@ func takeStep(v *visit) error {
 		}
 	}
 	if p, ok := asRefusedStep(err); ok {
-		return showStepForm(v, http.StatusConflict, problemText(p), nil)
+		return showStepForm(v, http.StatusConflict, ProblemText(p), nil)
 	}
-	if err != nil && !isChangeRequest(err) {
+	if err != nil && !IsChangeRequest(err) {
 		return err
 	}
 	return finishStep(ctx, v, conclusion, err != nil)
 }
 
 // finishStep saves the conclusion of the stop form, if there is one, and leaves the confirmation page.
-func finishStep(ctx context.Context, v *visit, conclusion string, awaitsApproval bool) error {
-	key := v.r.PathValue("key")
-	next := Root + "experiments/" + url.PathEscape(key) + "?done=" + url.QueryEscape(cmp.Or(v.r.PostFormValue("done"), v.r.PathValue("step")))
+func finishStep(ctx context.Context, v *Visit, conclusion string, awaitsApproval bool) error {
+	key := v.Request.PathValue("key")
+	next := Root + "experiments/" + url.PathEscape(key) + "?done=" + url.QueryEscape(cmp.Or(v.Request.PostFormValue("done"), v.Request.PathValue("step")))
 	outcome := "The experiment has stopped. "
 	if awaitsApproval {
-		next, outcome = changeRequestedURL, "The decision is waiting for approval. "
+		next, outcome = ChangeRequestedURL, "The decision is waiting for approval. "
 	}
 	if conclusion == "" {
-		return v.redirect(next)
+		return v.Redirect(next)
 	}
-	run, _ := strconv.Atoi(v.r.PostFormValue("run")) // the API rejects an invalid run
-	_, err := v.api.Conclusions().Put(ctx, key, run, conclusion)
+	run, _ := strconv.Atoi(v.Request.PostFormValue("run")) // the API rejects an invalid run
+	_, err := v.API.Conclusions().Put(ctx, key, run, conclusion)
 	if p, ok := asRefusedStep(err); ok && awaitsApproval {
 		err = &client.Problem{Status: p.Status, Detail: "the run continues until the approval. Keep this page open or copy the text, and save the conclusion after the approval"}
 	}
 	if err != nil {
 		return showUnsavedConclusion(v, run, conclusion, outcome, err)
 	}
-	return v.redirect(next)
+	return v.Redirect(next)
 }
 
 // asRefusedStep returns err as a Problem, and reports whether the confirmation page should show the problem.
 func asRefusedStep(err error) (*client.Problem, bool) {
 	refusals := []int{http.StatusConflict, http.StatusUnprocessableEntity, http.StatusPreconditionFailed}
-	p, ok := asProblem(err)
-	return p, ok && !isChangeRequest(err) && (p.Type == client.ProblemLeased || slices.Contains(refusals, p.Status))
+	p, ok := AsProblem(err)
+	return p, ok && !IsChangeRequest(err) && (p.Type == client.ProblemLeased || slices.Contains(refusals, p.Status))
 }
 
 // outcomeOf converts the choices of the stop form to an outcome. text is "keep" (units keep their treatments), "revert" (no

@@ -20,28 +20,28 @@ type summaryRow struct {
 }
 
 // Verdict returns the label for the experiment's outcome.
-func (s summaryRow) Verdict() label {
+func (s summaryRow) Verdict() Label {
 	switch {
 	case s.Run == nil:
-		return label{Class: "none", Sign: "", Text: "not started"}
+		return Label{Class: "none", Sign: "", Text: "not started"}
 	case s.Gist == nil:
-		return label{Class: "none", Sign: "…", Text: "not computed yet"}
+		return Label{Class: "none", Sign: "…", Text: "not computed yet"}
 	case s.Gist.Outcome == content.OutcomeUntrusted:
-		return label{Class: "bad", Sign: "⚠", Text: "unreliable"}
+		return Label{Class: "bad", Sign: "⚠", Text: "unreliable"}
 	case s.AA:
-		return label{Class: "none", Sign: "=", Text: "A/A test"}
+		return Label{Class: "none", Sign: "=", Text: "A/A test"}
 	case s.Gist.Outcome == content.OutcomeWon:
-		return label{Class: "better", Sign: "▲", Text: "better"}
+		return Label{Class: "better", Sign: "▲", Text: "better"}
 	case s.Gist.Outcome == content.OutcomeLost:
-		return label{Class: "worse", Sign: "▼", Text: "worse"}
+		return Label{Class: "worse", Sign: "▼", Text: "worse"}
 	case s.Gist.Outcome == content.OutcomeEven && slices.ContainsFunc(s.Gist.Troubles, func(p string) bool { return strings.Contains(p, " is worse on ") }):
-		return label{Class: "same", Sign: "=", Text: "no winner"}
+		return Label{Class: "same", Sign: "=", Text: "no winner"}
 	case s.Gist.Outcome == content.OutcomeEven:
-		return label{Class: "same", Sign: "=", Text: "not significant"}
+		return Label{Class: "same", Sign: "=", Text: "not significant"}
 	case s.Run.StoppedAt != nil:
-		return label{Class: "none", Sign: "…", Text: "not enough data"}
+		return Label{Class: "none", Sign: "…", Text: "not enough data"}
 	}
-	return label{Class: "none", Sign: "…", Text: "no result yet"}
+	return Label{Class: "none", Sign: "…", Text: "no result yet"}
 }
 
 // Change returns the lift of the best treatment, or else of the most significant treatment.
@@ -49,7 +49,7 @@ func (s summaryRow) Change() string {
 	if s.Gist == nil {
 		return ""
 	}
-	return typeset(s.Gist.Change)
+	return Typeset(s.Gist.Change)
 }
 
 // Shows reports whether the lift that Change returns is statistically significant.
@@ -87,26 +87,26 @@ type summaryList struct {
 }
 
 // summaryBudget returns how long the page may spend on refreshing stale summaries. The budget is 0 for a download, or if the
-// browser script can request the refresh afterwards, unless the URL has waitParam.
-func summaryBudget(v *visit) time.Duration {
-	switch q := v.r.URL.Query(); {
-	case q.Has(waitParam):
+// browser script can request the refresh afterwards, unless the URL has WaitParam.
+func summaryBudget(v *Visit) time.Duration {
+	switch q := v.Request.URL.Query(); {
+	case q.Has(WaitParam):
 		return maxSummaryBudget
-	case q.Has(downloadParam), v.timeBudget() == budgetWithScript:
+	case q.Has(DownloadParam), v.TimeBudget() == BudgetWithScript:
 		return 0
 	}
-	return budgetWithoutScript
+	return BudgetWithoutScript
 }
 
 // summaryTimeout is how long a page waits for one summary.
 const summaryTimeout = 5 * time.Second
 
-// maxSummaryBudget is the longest time during which a page starts to compute summaries. It leaves enough of reportTimeout to
+// maxSummaryBudget is the longest time during which a page starts to compute summaries. It leaves enough of ReportTimeout to
 // finish the last summary and to send the response.
-const maxSummaryBudget = reportTimeout - 2*summaryTimeout
+const maxSummaryBudget = ReportTimeout - 2*summaryTimeout
 
 // summarizeExperiments returns the experiments with their summaries, ordered by key. It refreshes stale summaries until budget is spent.
-func summarizeExperiments(v *visit, experiments []client.Experiment, budget time.Duration) (out summaryList, err error) {
+func summarizeExperiments(v *Visit, experiments []client.Experiment, budget time.Duration) (out summaryList, err error) {
 	summaries, err := savedSummaries(v)
 	if err != nil {
 		return out, err
@@ -115,9 +115,9 @@ func summarizeExperiments(v *visit, experiments []client.Experiment, budget time
 	if err != nil {
 		return out, err
 	}
-	budgetCtx, cancel := context.WithTimeout(v.ctx, budget)
+	budgetCtx, cancel := context.WithTimeout(v.Ctx, budget)
 	defer cancel()
-	out.After = v.r.URL.Query().Get("after")
+	out.After = v.Request.URL.Query().Get("after")
 	for _, e := range experiments {
 		e.SwitchedOff = e.SwitchedOff || flags[e.Key].switchedOff
 		out.Rows = append(out.Rows, summaryRow{e, summaries[e.Key]})
@@ -125,7 +125,7 @@ func summarizeExperiments(v *visit, experiments []client.Experiment, budget time
 	slices.SortFunc(out.Rows, func(a, b summaryRow) int { return strings.Compare(a.Key, b.Key) })
 	for i, row := range out.Rows {
 		switch stale := row.Run != nil && row.Key > out.After &&
-			(row.Gist == nil || row.Gist.Stale(row.Version, row.Run.StoppedAt, v.c.Now()) || row.Gist.SummarizedAt().Before(flags[row.Key].changedAt)); {
+			(row.Gist == nil || row.Gist.Stale(row.Version, row.Run.StoppedAt, v.Server.Now()) || row.Gist.SummarizedAt().Before(flags[row.Key].changedAt)); {
 		case stale && budgetCtx.Err() != nil:
 			out.Stale++
 		case stale:
@@ -142,14 +142,14 @@ type flagState struct {
 }
 
 // fetchFlagsByExperiment returns the state of each experiment's flags, by the key of the experiment.
-func fetchFlagsByExperiment(v *visit, experiments []client.Experiment) (map[string]flagState, error) {
+func fetchFlagsByExperiment(v *Visit, experiments []client.Experiment) (map[string]flagState, error) {
 	states := map[string]flagState{}
 	if !slices.ContainsFunc(experiments, func(e client.Experiment) bool {
 		return slices.ContainsFunc(e.Treatments, func(t experiment.Treatment) bool { return len(t.Values) > 0 })
 	}) {
 		return states, nil
 	}
-	list, err := v.api.Flags().List(v.ctx, experiment.DefaultStaleDays)
+	list, err := v.API.Flags().List(v.Ctx, experiment.DefaultStaleDays)
 	for _, f := range list.Flags {
 		for _, key := range f.Experiments {
 			s := states[key]
@@ -159,8 +159,8 @@ func fetchFlagsByExperiment(v *visit, experiments []client.Experiment) (map[stri
 	return states, err
 }
 
-func savedSummaries(v *visit) (map[string]*content.Gist, error) {
-	summaries, err := v.api.Reports().Gists(v.ctx)
+func savedSummaries(v *Visit) (map[string]*content.Gist, error) {
+	summaries, err := v.API.Reports().Gists(v.Ctx)
 	out := make(map[string]*content.Gist, len(summaries))
 	for i, g := range summaries {
 		out[g.Experiment] = &summaries[i]
@@ -170,19 +170,19 @@ func savedSummaries(v *visit) (map[string]*content.Gist, error) {
 
 // refreshSummary computes an experiment's summary, and returns nil on failure. The page then shows the saved summary
 // with its age, and the experiment's own page explains the failure.
-func refreshSummary(v *visit, key string) *content.Gist {
-	ctx, cancel := context.WithTimeout(v.ctx, summaryTimeout)
+func refreshSummary(v *Visit, key string) *content.Gist {
+	ctx, cancel := context.WithTimeout(v.Ctx, summaryTimeout)
 	defer cancel()
-	g, err := v.api.Reports().Gist(ctx, key)
+	g, err := v.API.Reports().Gist(ctx, key)
 	if err != nil {
 		return nil
 	}
 	return &g
 }
 
-// harmedGuardrails returns the guardrail metrics that a treatment made worse. It reads them from the problems in the
+// HarmedGuardrails returns the guardrail metrics that a treatment made worse. It reads them from the problems in the
 // report summary g, which have the form "harms METRIC".
-func harmedGuardrails(g *content.Gist) (metrics []string) {
+func HarmedGuardrails(g *content.Gist) (metrics []string) {
 	if g == nil {
 		return nil
 	}

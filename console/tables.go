@@ -27,22 +27,22 @@ import (
 //	<td data-value="…">      the value to export and sort by, instead of the text; data-sort only sorts
 //	<td class="number">      export the cell as a number if possible (also class="figure"); others stay text
 const (
-	sortParam     = "sort"     // table.column, or table.column.down
-	rowsParam     = "rows"     // table.page
-	downloadParam = "download" // table.csv or table.xlsx
+	SortParam     = "sort"     // table.column, or table.column.down
+	RowsParam     = "rows"     // table.page
+	DownloadParam = "download" // table.csv or table.xlsx
 )
 
-// table is a parsed HTML table of a page.
-type table struct {
-	name  string
+// Table is a parsed HTML table of a page.
+type Table struct {
+	Name  string
 	node  *html.Node
 	heads []*html.Node
 	rows  []*html.Node
 }
 
-// rewriteTables returns the page with each table replaced by the output of rewrite. Searching for the tags as text is
+// Rewrite returns the page with each table replaced by the output of rewrite. Searching for the tags as text is
 // safe, because user input is escaped.
-func rewriteTables(page []byte, rewrite func(out *bytes.Buffer, t table) error) ([]byte, error) {
+func Rewrite(page []byte, rewrite func(out *bytes.Buffer, t Table) error) ([]byte, error) {
 	const begin, end = "<table", "</table>"
 	var out bytes.Buffer
 	seen := map[string]bool{}
@@ -63,18 +63,18 @@ func rewriteTables(page []byte, rewrite func(out *bytes.Buffer, t table) error) 
 			out.Write(text)
 			continue
 		}
-		if t.name == "" || seen[t.name] {
-			t.name = fmt.Sprintf("%stable-%d", t.name, no)
+		if t.Name == "" || seen[t.Name] {
+			t.Name = fmt.Sprintf("%stable-%d", t.Name, no)
 		}
-		seen[t.name] = true
+		seen[t.Name] = true
 		if err := rewrite(&out, t); err != nil {
 			return nil, err
 		}
 	}
 }
 
-func newTable(n *html.Node) table {
-	t := table{node: n, name: strings.Map(func(r rune) rune {
+func newTable(n *html.Node) Table {
+	t := Table{node: n, Name: strings.Map(func(r rune) rune {
 		isLetter := r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z'
 		isDigit := r >= '0' && r <= '9'
 		if isLetter || isDigit || r == '_' {
@@ -115,13 +115,13 @@ func attribute(n *html.Node, name string) string {
 }
 
 // isDataColumn reports whether a column can be sorted and exported.
-func (t table) isDataColumn(column int) bool {
+func (t Table) isDataColumn(column int) bool {
 	return column >= 0 && column < len(t.heads) && !hasAttribute(t.heads[column], "data-plain") && !hasAttribute(t.heads[column], "aria-hidden")
 }
 
 // sortColumn returns the sort column and direction that the query requests for t. The column is -1 if there is none.
-func (t table) sortColumn(q url.Values) (column int, descending bool) {
-	text, matches := strings.CutPrefix(q.Get(sortParam), t.name+".")
+func (t Table) sortColumn(q url.Values) (column int, descending bool) {
+	text, matches := strings.CutPrefix(q.Get(SortParam), t.Name+".")
 	text, descending = strings.CutSuffix(text, ".down")
 	column, err := strconv.Atoi(text)
 	if !matches || err != nil || !t.isDataColumn(column) {
@@ -130,8 +130,8 @@ func (t table) sortColumn(q url.Values) (column int, descending bool) {
 	return column, descending
 }
 
-// sort sorts t.rows. It does not reorder the HTML nodes.
-func (t table) sort(q url.Values) {
+// Sort sorts t.rows. It does not reorder the HTML nodes.
+func (t Table) Sort(q url.Values) {
 	column, descending := t.sortColumn(q)
 	if column < 0 {
 		return
@@ -145,16 +145,16 @@ func (t table) sort(q url.Values) {
 	slices.SortStableFunc(t.rows, func(a, b *html.Node) int { return keys[a].compare(keys[b], descending) })
 }
 
-// tableTools renders tables with links for sorting, pagination and download.
-type tableTools struct {
-	page url.URL // the page that shows the table
-	from url.URL // the request that renders the table, which may be for a fragment
+// Tools renders tables with links for sorting, pagination and download.
+type Tools struct {
+	Page url.URL // the page that shows the table
+	From url.URL // the request that renders the table, which may be for a fragment
 }
 
-// write renders the requested page of rows of t to out, in the requested order, followed by the pagination and download links.
-func (l tableTools) write(out *bytes.Buffer, t table) error {
-	q := l.from.Query()
-	t.sort(q)
+// Write renders the requested page of rows of t to out, in the requested order, followed by the pagination and download links.
+func (l Tools) Write(out *bytes.Buffer, t Table) error {
+	q := l.From.Query()
+	t.Sort(q)
 	if len(t.rows) > 1 {
 		l.addSortLinks(t)
 	}
@@ -162,7 +162,7 @@ func (l tableTools) write(out *bytes.Buffer, t table) error {
 	if pageSize <= 0 {
 		pageSize = len(t.rows)
 	}
-	requested, _ := strconv.Atoi(strings.TrimPrefix(q.Get(rowsParam), t.name+".")) // an invalid number selects the first page
+	requested, _ := strconv.Atoi(strings.TrimPrefix(q.Get(RowsParam), t.Name+".")) // an invalid number selects the first page
 	last := (len(t.rows)-1)/pageSize + 1
 	page := min(max(requested, 1), last)
 	from, to, body := (page-1)*pageSize, min(page*pageSize, len(t.rows)), t.rows[0].Parent
@@ -175,7 +175,7 @@ func (l tableTools) write(out *bytes.Buffer, t table) error {
 		body.RemoveChild(c)
 	}
 	if !hasAttribute(t.node, "id") {
-		t.node.Attr = append(t.node.Attr, html.Attribute{Key: "id", Val: "t-" + t.name})
+		t.node.Attr = append(t.node.Attr, html.Attribute{Key: "id", Val: "t-" + t.Name})
 	}
 	if err := html.Render(out, t.node); err != nil {
 		return err
@@ -187,38 +187,38 @@ func (l tableTools) write(out *bytes.Buffer, t table) error {
 	if last > 1 {
 		fmt.Fprintf(out, `<span class="paging">Rows %s to %s of %s`, words.Count(from+1), words.Count(to), words.Count(len(t.rows)))
 		if page > 1 {
-			link(l.tableURL(t, rowsParam, fmt.Sprint(t.name, ".", page-1)), "Previous rows of "+t.name, "Previous")
+			link(l.tableURL(t, RowsParam, fmt.Sprint(t.Name, ".", page-1)), "Previous rows of "+t.Name, "Previous")
 		}
 		if page < last {
-			link(l.tableURL(t, rowsParam, fmt.Sprint(t.name, ".", page+1)), "Next rows of "+t.name, "Next")
+			link(l.tableURL(t, RowsParam, fmt.Sprint(t.Name, ".", page+1)), "Next rows of "+t.Name, "Next")
 		}
 		out.WriteString(`</span> `)
 	}
 	out.WriteString(`<span>Download`)
-	link(withParams(l.from, downloadParam, t.name+".csv"), "CSV of "+t.name, "CSV")
-	link(withParams(l.from, downloadParam, t.name+".xlsx"), "Excel file of "+t.name, "Excel")
+	link(WithParams(l.From, DownloadParam, t.Name+".csv"), "CSV of "+t.Name, "CSV")
+	link(WithParams(l.From, DownloadParam, t.Name+".xlsx"), "Excel file of "+t.Name, "Excel")
 	out.WriteString(`</span></p>`)
 	return nil
 }
 
 // tableURL returns a link to t on its page, with the query parameters in pairs (name, value, …) replaced.
-func (l tableTools) tableURL(t table, pairs ...string) string {
-	id := "t-" + t.name
+func (l Tools) tableURL(t Table, pairs ...string) string {
+	id := "t-" + t.Name
 	if hasAttribute(t.node, "id") {
 		id = attribute(t.node, "id")
 	}
-	return withParams(l.page, pairs...) + "#" + id
+	return WithParams(l.Page, pairs...) + "#" + id
 }
 
 // addSortLinks turns each heading into a link that sorts by its column, or reverses the current order.
-func (l tableTools) addSortLinks(t table) {
-	sorted, descending := t.sortColumn(l.from.Query())
+func (l Tools) addSortLinks(t Table) {
+	sorted, descending := t.sortColumn(l.From.Query())
 	for i, head := range t.heads {
 		hasLink := slices.ContainsFunc(slices.Collect(head.Descendants()), func(n *html.Node) bool { return n.DataAtom == atom.A })
 		if !t.isDataColumn(i) || textOf(head) == "" || hasLink {
 			continue
 		}
-		next := fmt.Sprint(t.name, ".", i)
+		next := fmt.Sprint(t.Name, ".", i)
 		if i == sorted {
 			direction := "descending"
 			if !descending {
@@ -227,7 +227,7 @@ func (l tableTools) addSortLinks(t table) {
 			head.Attr = append(head.Attr, html.Attribute{Key: "aria-sort", Val: direction})
 		}
 		a := &html.Node{Type: html.ElementNode, Data: "a", DataAtom: atom.A, Attr: []html.Attribute{
-			{Key: "class", Val: "sort"}, {Key: "href", Val: l.tableURL(t, sortParam, next, rowsParam, "")},
+			{Key: "class", Val: "sort"}, {Key: "href", Val: l.tableURL(t, SortParam, next, RowsParam, "")},
 		}}
 		for c := head.FirstChild; c != nil; c = head.FirstChild {
 			head.RemoveChild(c)
@@ -237,9 +237,9 @@ func (l tableTools) addSortLinks(t table) {
 	}
 }
 
-// withParams returns u with the given pairs of query parameters replaced. An empty value removes its parameter. The
+// WithParams returns u with the given pairs of query parameters replaced. An empty value removes its parameter. The
 // one-time parameters "done" and "followed" are always removed.
-func withParams(u url.URL, pairs ...string) string {
+func WithParams(u url.URL, pairs ...string) string {
 	q := u.Query()
 	q.Del("done")
 	q.Del("followed")

@@ -17,40 +17,40 @@ import (
 	"github.com/xpd-platform/xpd/internal/sheet"
 )
 
-// sheetCell is a cell of a download. It is exported as text, whatever it looks like, unless the console marks it as
+// Cell is a cell of a download. It is exported as text, whatever it looks like, unless the console marks it as
 // numeric.
-type sheetCell struct {
-	text    string
-	numeric bool
+type Cell struct {
+	Text    string
+	Numeric bool
 }
 
 // numberPattern matches a number with an optional percent sign or currency code.
 var numberPattern = regexp.MustCompile(`^\+?(-?\d[\d,]*(?:\.(\d+))?(?:e[+-]?\d+)?)(?: (%|[A-Z]{3}))?$`)
 
-// parseNumber returns a numeric cell's digits without separators, its unit and its number of decimals. The digits are
+// ParseNumber returns a numeric cell's digits without separators, its unit and its number of decimals. The digits are
 // empty if the cell is not a number.
-func (c sheetCell) parseNumber() (digits, unit string, decimals int) {
-	found := numberPattern.FindStringSubmatch(c.text)
-	if !c.numeric || found == nil {
+func (c Cell) parseNumber() (digits, unit string, decimals int) {
+	found := numberPattern.FindStringSubmatch(c.Text)
+	if !c.Numeric || found == nil {
 		return "", "", 0
 	}
 	return strings.ReplaceAll(found[1], ",", ""), found[3], len(found[2])
 }
 
-// cells returns the column names of t for a download, followed by all its rows.
-func (t table) cells() [][]sheetCell {
+// Cells returns the column names of t for a download, followed by all its rows.
+func (t Table) Cells() [][]Cell {
 	figures := hasClass(t.node, "figures")
-	out := make([][]sheetCell, 1+len(t.rows))
+	out := make([][]Cell, 1+len(t.rows))
 	for i, head := range t.heads {
 		if hasAttribute(head, "data-columns") {
 			for name := range strings.SplitSeq(attribute(head, "data-columns"), "|") {
-				out[0] = append(out[0], sheetCell{text: name})
+				out[0] = append(out[0], Cell{Text: name})
 			}
 		} else if t.isDataColumn(i) {
-			out[0] = append(out[0], sheetCell{text: cmp.Or(attribute(head, "data-header"), textOf(head))})
+			out[0] = append(out[0], Cell{Text: cmp.Or(attribute(head, "data-header"), textOf(head))})
 		}
 		if hasAttribute(head, "data-more") {
-			out[0] = append(out[0], sheetCell{text: attribute(head, "data-more")})
+			out[0] = append(out[0], Cell{Text: attribute(head, "data-more")})
 		}
 	}
 	for r, row := range t.rows {
@@ -62,7 +62,7 @@ func (t table) cells() [][]sheetCell {
 }
 
 // cellsAt returns the exported cells for one HTML cell in the given column. If numeric is true, <td> cells count as numbers.
-func (t table) cellsAt(column int, cell *html.Node, numeric bool) []sheetCell {
+func (t Table) cellsAt(column int, cell *html.Node, numeric bool) []Cell {
 	if !t.isDataColumn(column) {
 		return nil
 	}
@@ -70,9 +70,9 @@ func (t table) cellsAt(column int, cell *html.Node, numeric bool) []sheetCell {
 	if !hasAttribute(head, "data-columns") {
 		return cellsOf(cell, hasAttribute(head, "data-more"), numeric && cell.DataAtom == atom.Td)
 	}
-	out := make([]sheetCell, 1+strings.Count(attribute(head, "data-columns"), "|"))
+	out := make([]Cell, 1+strings.Count(attribute(head, "data-columns"), "|"))
 	for i, text := range strings.SplitN(attribute(cell, "data-cells"), "|", len(out)) {
-		out[i] = sheetCell{text, true}
+		out[i] = Cell{text, true}
 	}
 	return out
 }
@@ -83,8 +83,8 @@ func hasClass(n *html.Node, class string) bool {
 
 // cellsOf returns the exported cells for one HTML cell. With splitSmall, text in <small> elements gets a second cell. With
 // numeric, the cell counts as a number even without the CSS class "number" or "figure".
-func cellsOf(n *html.Node, splitSmall, numeric bool) []sheetCell {
-	out := []sheetCell{{textOf(n), numeric || hasClass(n, "number") || hasClass(n, "figure")}}
+func cellsOf(n *html.Node, splitSmall, numeric bool) []Cell {
+	out := []Cell{{textOf(n), numeric || hasClass(n, "number") || hasClass(n, "figure")}}
 	if splitSmall {
 		var small []string
 		for c := range n.Descendants() {
@@ -92,21 +92,22 @@ func cellsOf(n *html.Node, splitSmall, numeric bool) []sheetCell {
 				small = append(small, textOf(c))
 			}
 		}
-		out[0].text = textOf(n, atom.Small)
-		out = append(out, sheetCell{text: strings.Join(small, " ")})
+		out[0].Text = textOf(n, atom.Small)
+		out = append(out, Cell{Text: strings.Join(small, " ")})
 	}
 	if hasAttribute(n, "data-value") {
-		out[0].text = attribute(n, "data-value")
+		out[0].Text = attribute(n, "data-value")
 	}
-	if out[0].numeric {
-		if out[0].text = plainText(out[0].text); out[0].text == undefined {
-			out[0].text = ""
+	if out[0].Numeric {
+		if out[0].Text = plainText(out[0].Text); out[0].Text == Undefined {
+			out[0].Text = ""
 		}
 	}
 	return out
 }
 
-func writeCSV(b *bytes.Buffer, cells [][]sheetCell) error {
+// WriteCSV writes cells to b as a CSV file. It escapes text that a spreadsheet would run as a formula.
+func WriteCSV(b *bytes.Buffer, cells [][]Cell) error {
 	b.WriteString("\ufeff") // without a byte order mark, Excel assumes the system's encoding
 	out := csv.NewWriter(b)
 	for _, row := range cells {
@@ -118,7 +119,7 @@ func writeCSV(b *bytes.Buffer, cells [][]sheetCell) error {
 			case digits != "":
 				line[i] = sheet.EscapeFormulas([]string{digits + " " + unit})[0]
 			default:
-				line[i] = sheet.EscapeFormulas([]string{c.text})[0]
+				line[i] = sheet.EscapeFormulas([]string{c.Text})[0]
 			}
 		}
 		_ = out.Write(line) // out.Error reports any failure
@@ -133,7 +134,8 @@ type workbook struct {
 	styles map[string]int
 }
 
-func writeWorkbook(b *bytes.Buffer, cells [][]sheetCell) (err error) {
+// WriteWorkbook writes cells to b as an Excel file. The first row is the header.
+func WriteWorkbook(b *bytes.Buffer, cells [][]Cell) (err error) {
 	w := workbook{excelize.NewFile(), map[string]int{}}
 	defer func() { err = errors.Join(err, w.file.Close()) }()
 	out, err := w.file.NewStreamWriter(w.file.GetSheetName(0))
@@ -144,7 +146,7 @@ func writeWorkbook(b *bytes.Buffer, cells [][]sheetCell) (err error) {
 		width := 8
 		for _, row := range cells {
 			if i < len(row) {
-				width = max(width, min(60, len(row[i].text)))
+				width = max(width, min(60, len(row[i].Text)))
 			}
 		}
 		err = errors.Join(err, out.SetColWidth(i+1, i+1, float64(width+2)))
@@ -166,10 +168,10 @@ func writeWorkbook(b *bytes.Buffer, cells [][]sheetCell) (err error) {
 }
 
 // newCell converts a cell for Excel. Text cells get the text format, so that they stay text when they are edited.
-func (w workbook) newCell(c sheetCell) (out excelize.Cell, err error) {
+func (w workbook) newCell(c Cell) (out excelize.Cell, err error) {
 	format := "@"
-	if c.text != "" {
-		out.Value = c.text
+	if c.Text != "" {
+		out.Value = c.Text
 	}
 	if digits, unit, decimals := c.parseNumber(); digits != "" {
 		format = strings.TrimSuffix("#,##0."+strings.Repeat("0", decimals), ".")

@@ -8,11 +8,12 @@ import (
 	"github.com/xpd-platform/xpd/report/content"
 )
 
-// missingEvents holds the warnings about removed events that a page's result needs, and about its bias. A file is read without its page, so
+// MissingEvents holds the warnings about removed events that a page's result needs, and about its bias. A file is read without its page, so
 // every download of the page repeats the warnings.
-type missingEvents []string
+type MissingEvents []string
 
-func findMissingInReport(r content.Report) missingEvents {
+// FindMissingInReport returns the warnings that a download of r must repeat.
+func FindMissingInReport(r content.Report) MissingEvents {
 	warnings := r.Missing.Warnings()
 	if r.SRM.Mismatch || strings.HasPrefix(r.Answer, "Unreliable result: ") {
 		bias, _, _ := strings.Cut(r.Answer, ". ")
@@ -27,10 +28,11 @@ func findMissingInReport(r content.Report) missingEvents {
 // missingMonthsPattern matches the text of content.MissingMonths.Describe. A series also has other problems, such as an unknown event type.
 var missingMonthsPattern = regexp.MustCompile(`events of \d{4}-\d{2}`)
 
-func findMissingInSeries(s content.Series) (warnings missingEvents) {
+// FindMissingInSeries returns the warnings that a download of s must repeat.
+func FindMissingInSeries(s content.Series) (warnings MissingEvents) {
 	for _, problem := range s.Problems {
 		if missingMonthsPattern.MatchString(problem) {
-			warnings = append(warnings, sentence(problem))
+			warnings = append(warnings, Sentence(problem))
 		}
 	}
 	return warnings
@@ -38,7 +40,7 @@ func findMissingInSeries(s content.Series) (warnings missingEvents) {
 
 // addWarningColumn returns a table, whose first row is its header, with the warnings in a last column. Unlike an extra row, a column
 // survives sorting and filtering, and cannot be mistaken for data. Without warnings, the table is unchanged.
-func addWarningColumn[Cell any](rows [][]Cell, warnings missingEvents, newCell func(text string) Cell) [][]Cell {
+func addWarningColumn[Cell any](rows [][]Cell, warnings MissingEvents, newCell func(text string) Cell) [][]Cell {
 	if len(warnings) == 0 {
 		return rows
 	}

@@ -38,10 +38,10 @@ func sortKeyOf(cell *html.Node) sortKey {
 }
 
 func sortKeyOfText(text string) sortKey {
-	if text = plainText(text); text == undefined {
+	if text = plainText(text); text == Undefined {
 		return sortKey{}
 	}
-	for _, layout := range []string{time.RFC3339, time.DateOnly, dayLayout} {
+	for _, layout := range []string{time.RFC3339, time.DateOnly, DayLayout} {
 		if at, err := time.Parse(layout, text); err == nil {
 			return sortKey{true, float64(at.Unix()), text}
 		}
@@ -56,7 +56,7 @@ func sortKeyOfText(text string) sortKey {
 
 // plainText replaces the typographic minus signs and no-break spaces of a displayed number with ASCII characters.
 func plainText(text string) string {
-	return strings.ReplaceAll(strings.ReplaceAll(text, "−", "-"), nbsp, " ")
+	return strings.ReplaceAll(strings.ReplaceAll(text, "−", "-"), NBSP, " ")
 }
 
 // unitFactor returns the multiplier of a time or size unit, or 1 for any other word.

@@ -28,7 +28,7 @@ type historyEntry struct {
 	Title          string
 	At             time.Time
 	Author, Reason string
-	Changes        []change
+	Changes        []Change
 
 	Version    int64  // 0 unless the entry is a version
 	RestoreURL string // empty if the version cannot be restored
@@ -36,13 +36,13 @@ type historyEntry struct {
 	Proposer, ProposerReason string
 
 	Cause, CauseURL string // the other object
-	Impact          *flagImpactView
+	Impact          *FlagImpactView
 }
 
-// loadHistory loads the history of an object. With mayRestore, the earlier versions link to their restore page.
-func (h *targetHistory) loadHistory(ctx context.Context, v *visit, kind experiment.TargetKind, key string, mayRestore bool) error {
-	versions, err := v.api.Targets().Versions(ctx, kind, key)
-	if err != nil && !isNotFound(err) { // A flag that is only proposed has no versions, and neither has an unchanged root domain.
+// LoadHistory loads the history of an object. With mayRestore, the earlier versions link to their restore page.
+func (h *targetHistory) LoadHistory(ctx context.Context, v *Visit, kind experiment.TargetKind, key string, mayRestore bool) error {
+	versions, err := v.API.Targets().Versions(ctx, kind, key)
+	if err != nil && !IsNotFound(err) { // A flag that is only proposed has no versions, and neither has an unchanged root domain.
 		return err
 	}
 	for i, version := range versions {
@@ -55,7 +55,7 @@ func (h *targetHistory) loadHistory(ctx context.Context, v *visit, kind experime
 		case len(changes) == 1 && changes[0].Field == "switched_off":
 			entry.Title = "Switched on"
 		default: // The stored labels only guess which units were affected.
-			entry.Changes = withoutEffects(newChanges(changes))
+			entry.Changes = WithoutEffects(NewChanges(changes))
 		}
 		if mayRestore && (i > 0 || h.IsDeleted) {
 			entry.RestoreURL = fmt.Sprintf("%s/restore?version=%d", objectURL(string(kind), key), version.Version)
@@ -71,7 +71,7 @@ func (h *targetHistory) loadHistory(ctx context.Context, v *visit, kind experime
 		}
 	}
 	slices.SortStableFunc(h.History, func(a, b historyEntry) int { return b.At.Compare(a.At) })
-	if len(h.History) > maxHistory && v.r.URL.Query().Get("history") != "all" {
+	if len(h.History) > maxHistory && v.Request.URL.Query().Get("history") != "all" {
 		h.History, h.Older = h.History[:maxHistory], len(h.History)-maxHistory
 	}
 	return nil
@@ -79,8 +79,8 @@ func (h *targetHistory) loadHistory(ctx context.Context, v *visit, kind experime
 
 func objectURL(kind, key string) string { return Root + kind + "s/" + url.PathEscape(key) }
 
-func (h *targetHistory) addChangeRequests(ctx context.Context, v *visit, kind experiment.TargetKind, key string) error {
-	requests, err := v.api.ChangeRequests().List(ctx)
+func (h *targetHistory) addChangeRequests(ctx context.Context, v *Visit, kind experiment.TargetKind, key string) error {
+	requests, err := v.API.ChangeRequests().List(ctx)
 	for _, r := range requests {
 		isSubject := r.Kind == string(kind) && r.Key == key
 		isAffected := kind == experiment.TargetFlag && slices.ContainsFunc(r.Impact.Flags, func(f experiment.FlagImpact) bool { return f.Flag == key })
@@ -90,7 +90,7 @@ func (h *targetHistory) addChangeRequests(ctx context.Context, v *visit, kind ex
 		case isSubject && r.Status != "approved":
 			h.History = append(h.History, historyEntry{
 				Title: "Proposal " + r.Status, At: r.At, Author: r.ClosedBy, Reason: r.Comment,
-				Proposer: r.Author, ProposerReason: r.Reason, Changes: withoutEffects(newChanges(r.Changes)),
+				Proposer: r.Author, ProposerReason: r.Reason, Changes: WithoutEffects(NewChanges(r.Changes)),
 			})
 		}
 	}
@@ -98,23 +98,23 @@ func (h *targetHistory) addChangeRequests(ctx context.Context, v *visit, kind ex
 }
 
 // addFlagEntries adds the closed proposals of a flag, and the changes of other objects that affected the flag.
-func (h *targetHistory) addFlagEntries(ctx context.Context, v *visit, key string) error {
-	closed, err := v.api.Flags().ClosedProposals(ctx, key)
+func (h *targetHistory) addFlagEntries(ctx context.Context, v *Visit, key string) error {
+	closed, err := v.API.Flags().ClosedProposals(ctx, key)
 	if err != nil {
 		return err
 	}
 	for _, p := range closed {
 		h.History = append(h.History, historyEntry{
 			Title: "Proposal " + string(p.Outcome), At: p.ClosedAt, Author: p.ClosedBy, Reason: p.Comment,
-			Proposer: p.Author, ProposerReason: p.Reason, Changes: withoutEffects(newChanges(p.Changes)),
+			Proposer: p.Author, ProposerReason: p.Reason, Changes: WithoutEffects(NewChanges(p.Changes)),
 		})
 	}
-	records, err := v.api.Flags().Impacts(ctx, key)
+	records, err := v.API.Flags().Impacts(ctx, key)
 	for _, r := range records {
 		if r.Kind != string(experiment.TargetFlag) || r.Key != key {
 			h.History = append(h.History, historyEntry{
 				Title: "Values changed through the " + r.Kind, At: r.At, Author: r.Author, Reason: r.Reason,
-				Cause: r.Key, CauseURL: objectURL(r.Kind, r.Key), Impact: new(describeFlagImpact(v, r.FlagImpact)),
+				Cause: r.Key, CauseURL: objectURL(r.Kind, r.Key), Impact: new(DescribeFlagImpact(v, r.FlagImpact)),
 			})
 		}
 	}
@@ -128,16 +128,16 @@ type deletedPage struct {
 	Kind experiment.TargetKind
 }
 
-// showDeleted responds to a request for a flag or a segment that does not exist. If the object has existed, the page lists its versions.
-func showDeleted(v *visit, kind experiment.TargetKind, key string, mayRestore bool) error {
-	ctx, cancel := v.pageContext()
+// ShowDeleted responds to a request for a flag or a segment that does not exist. If the object has existed, the page lists its versions.
+func ShowDeleted(v *Visit, kind experiment.TargetKind, key string, mayRestore bool) error {
+	ctx, cancel := v.PageContext()
 	defer cancel()
 	p := &deletedPage{targetHistory{IsDeleted: true}, kind}
-	if err := p.loadHistory(ctx, v, kind, key, mayRestore); err != nil {
+	if err := p.LoadHistory(ctx, v, kind, key, mayRestore); err != nil {
 		return err
 	}
 	if !slices.ContainsFunc(p.History, func(e historyEntry) bool { return e.Version > 0 }) {
-		return notFoundError(string(kind), key)
+		return NotFoundError(string(kind), key)
 	}
-	return v.show(http.StatusNotFound, "deleted", key, p)
+	return v.Show(http.StatusNotFound, "deleted", key, p)
 }

@@ -16,25 +16,25 @@ var pageFiles embed.FS
 var staticFiles embed.FS
 
 // templateFuncs returns the functions that all templates can call.
-func templateFuncs(files staticAssets) template.FuncMap {
+func templateFuncs(files StaticAssets) template.FuncMap {
 	return template.FuncMap{
-		"static":   files.url,
-		"styles":   files.stylesheets,
+		"static":   files.URL,
+		"styles":   files.Stylesheets,
 		"count":    words.Count[int64],
-		"sentence": sentence,
-		"unbroken": withNoBreakSpaces,
-		"state":    stateOf,
+		"sentence": Sentence,
+		"unbroken": WithNoBreakSpaces,
+		"state":    StateOf,
 		"counts":   words.Count[int],
 		"counted":  words.CountNoun[int],
-		"brief":    truncateText,
+		"brief":    TruncateText,
 		"join":     strings.Join,
 		"add":      func(a, b int) int { return a + b },
-		"plot":     func(a axis, i *interval) intervalPlot { return intervalPlot{Axis: a, Interval: i} },
-		"slots":    func(n int) string { return percent(float64(n) / experiment.SlotCount) },
-		"harmed":   harmedGuardrails,
+		"plot":     func(a Axis, i *Interval) IntervalPlot { return IntervalPlot{Axis: a, Interval: i} },
+		"slots":    func(n int) string { return Percent(float64(n) / experiment.SlotCount) },
+		"harmed":   HarmedGuardrails,
 
 		"isLong":    func(v experiment.Value) bool { return v.Abbreviate() != v.Literal() },
-		"fullValue": formatFlagInput,
-		"wrappable": withOrdinarySpaces,
+		"fullValue": FormatFlagInput,
+		"wrappable": WithOrdinarySpaces,
 	}
 }

@@ -14,7 +14,7 @@ const previewParam = "xpd_preview"
 
 // testersPage manages testers and preview links, which show a treatment before customers see it.
 type testersPage struct {
-	formErrors
+	Errors
 
 	Experiment client.Experiment
 	Unit       string       // the unit type of the testers
@@ -26,21 +26,21 @@ type testersPage struct {
 	Link                 string          // the preview link that this request created
 }
 
-func serveTesters(v *visit) (err error) {
-	ctx, cancel := v.pageContext()
+func serveTesters(v *Visit) (err error) {
+	ctx, cancel := v.PageContext()
 	defer cancel()
 	p := &testersPage{
-		formErrors: newFormErrors(), ID: v.posted("id"), Treatment: v.posted("treatment"),
-		Address: v.posted("address"), Shown: v.posted("shown"), Days: cmp.Or(v.posted("days"), "7"),
+		Errors: NewErrors(), ID: v.Posted("id"), Treatment: v.Posted("treatment"),
+		Address: v.Posted("address"), Shown: v.Posted("shown"), Days: cmp.Or(v.Posted("days"), "7"),
 	}
-	if p.Experiment, err = v.api.Experiment(ctx, v.r.PathValue("key")); err != nil {
+	if p.Experiment, err = v.API.Experiment(ctx, v.Request.PathValue("key")); err != nil {
 		return err
 	}
-	layer, err := v.api.Layer(ctx, p.Experiment.Layer)
+	layer, err := v.API.Layer(ctx, p.Experiment.Layer)
 	if err != nil {
 		return err
 	}
-	if p.Unit = layer.UnitType; !v.isPost() {
+	if p.Unit = layer.UnitType; !v.IsPost() {
 		last := p.Experiment.Treatments[len(p.Experiment.Treatments)-1].Key // the last treatment is rarely the control, which needs no preview
 		p.Treatment, p.Shown = last, last
 	}
@@ -48,48 +48,48 @@ func serveTesters(v *visit) (err error) {
 	if err != nil {
 		return err
 	}
-	if done != "" && !p.hasErrors() {
-		return v.redirect(Root + "experiments/" + url.PathEscape(p.Experiment.Key) + "/testers?done=" + done)
+	if done != "" && !p.HasErrors() {
+		return v.Redirect(Root + "experiments/" + url.PathEscape(p.Experiment.Key) + "/testers?done=" + done)
 	}
-	if p.Testers, err = v.api.Targets().Testers(ctx, p.Experiment.Key); err != nil {
+	if p.Testers, err = v.API.Targets().Testers(ctx, p.Experiment.Key); err != nil {
 		return err
 	}
 	p.Testers = truncateIfPosted(v, p.Testers)
-	return v.show(p.status(), "testers", "Testers and previews for "+p.Experiment.Title(), p)
+	return v.Show(p.Status(), "testers", "Testers and previews for "+p.Experiment.Title(), p)
 }
 
 // truncateIfPosted shortens the list below a form that is rendered again after a POST, because such responses have no
 // pagination.
-func truncateIfPosted(v *visit, list client.Apart) client.Apart {
+func truncateIfPosted(v *Visit, list client.Apart) client.Apart {
 	const rows = 50
-	if v.isPost() && len(list.Units) > rows {
+	if v.IsPost() && len(list.Units) > rows {
 		return client.Apart{Units: list.Units[:rows], More: true}
 	}
 	return list
 }
 
 // handleButton handles the pressed button. It returns the key of the confirmation message if the page should redirect.
-func (p *testersPage) handleButton(ctx context.Context, v *visit) (done string, err error) {
-	targets, key := v.api.Targets(), p.Experiment.Key
-	switch button := v.posted("do"); {
+func (p *testersPage) handleButton(ctx context.Context, v *Visit) (done string, err error) {
+	targets, key := v.API.Targets(), p.Experiment.Key
+	switch button := v.Posted("do"); {
 	case button == "link":
 		return "", p.createPreviewLink(ctx, targets)
 	case button == "remove":
-		unit := client.Unit{Type: cmp.Or(v.posted("type"), p.Unit), ID: v.r.PostFormValue("id")}
-		return "untester", p.addAPIError(targets.TryTreatment(ctx, key, unit, ""))
+		unit := client.Unit{Type: cmp.Or(v.Posted("type"), p.Unit), ID: v.Request.PostFormValue("id")}
+		return "untester", p.AddAPIError(targets.TryTreatment(ctx, key, unit, ""))
 	case button != "add":
 		return "", nil
 	case p.ID == "":
 		p.Problems["id"] = "Enter the ID that your application uses for the tester."
 		return "", nil
 	}
-	return "tester", p.addUnitAPIError(targets.TryTreatment(ctx, key, client.Unit{Type: p.Unit, ID: p.ID}, p.Treatment), "treatment")
+	return "tester", p.AddUnitAPIError(targets.TryTreatment(ctx, key, client.Unit{Type: p.Unit, ID: p.ID}, p.Treatment), "treatment")
 }
 
 // createPreviewLink creates a link that shows a treatment to anyone who follows it.
 func (p *testersPage) createPreviewLink(ctx context.Context, targets client.Targets) error {
 	const maxDays = 90
-	days := p.Problems.parseInt("days", p.Days)
+	days := p.Problems.ParseInt("days", p.Days)
 	if days < 1 || days > maxDays {
 		p.Problems["days"] = "Must be between 1 and 90."
 	}
@@ -101,12 +101,12 @@ func (p *testersPage) createPreviewLink(ctx context.Context, targets client.Targ
 	if err != nil || address.Host == "" || address.Scheme != "https" && address.Scheme != "http" {
 		p.Problems["address"] = "Must be the URL of a page, such as https://shop.example/basket."
 	}
-	if p.hasErrors() {
+	if p.HasErrors() {
 		return nil
 	}
 	created, err := targets.Preview(ctx, p.Experiment.Key, p.Shown, 24*int(days))
 	if err != nil {
-		return p.addAPIError(err)
+		return p.AddAPIError(err)
 	}
 	// Append to the raw query, which may contain previews of other experiments.
 	address.RawQuery = strings.TrimPrefix(address.RawQuery+"&"+previewParam+"="+url.QueryEscape(created.Text), "&")
@@ -116,34 +116,34 @@ func (p *testersPage) createPreviewLink(ctx context.Context, targets client.Targ
 
 // excludedPage lists the units that are excluded from all reports.
 type excludedPage struct {
-	formErrors
+	Errors
 
 	Excluded         client.Apart // the list of excluded units
 	ID, Type, Reason string       // the form's input
 }
 
-func serveExcludedUnits(v *visit) (err error) {
-	ctx, cancel := v.pageContext()
+func serveExcludedUnits(v *Visit) (err error) {
+	ctx, cancel := v.PageContext()
 	defer cancel()
-	p := &excludedPage{formErrors: newFormErrors(), ID: v.r.PostFormValue("id"), Type: cmp.Or(v.posted("type"), "user"), Reason: v.posted("reason")}
-	targets := v.api.Targets()
-	if v.isPost() {
-		done, err := p.setExclusion(ctx, targets, v.posted("do") == "include")
+	p := &excludedPage{Errors: NewErrors(), ID: v.Request.PostFormValue("id"), Type: cmp.Or(v.Posted("type"), "user"), Reason: v.Posted("reason")}
+	targets := v.API.Targets()
+	if v.IsPost() {
+		done, err := p.setExclusion(ctx, targets, v.Posted("do") == "include")
 		switch {
 		case err != nil:
 			return err
-		case p.hasErrors():
-		case v.posted("from") == "customer":
-			return v.redirect(Root + "customers?" + url.Values{"type": {p.Type}, "id": {p.ID}, "done": {done}}.Encode())
+		case p.HasErrors():
+		case v.Posted("from") == "customer":
+			return v.Redirect(Root + "customers?" + url.Values{"type": {p.Type}, "id": {p.ID}, "done": {done}}.Encode())
 		default:
-			return v.redirect(Root + "excluded?done=" + done)
+			return v.Redirect(Root + "excluded?done=" + done)
 		}
 	}
 	if p.Excluded, err = targets.Exclusions(ctx); err != nil {
 		return err
 	}
 	p.Excluded = truncateIfPosted(v, p.Excluded)
-	return v.show(p.status(), "excluded", "Excluded users", p)
+	return v.Show(p.Status(), "excluded", "Excluded users", p)
 }
 
 // setExclusion excludes the form's unit from reports, or includes it again if include is true. It returns the key of the
@@ -158,8 +158,8 @@ func (p *excludedPage) setExclusion(ctx context.Context, targets client.Targets,
 	if p.ID == "" {
 		p.Problems["id"] = "Enter the ID that your application uses for the user."
 	}
-	if p.hasErrors() {
+	if p.HasErrors() {
 		return "", nil
 	}
-	return done, p.addUnitAPIError(targets.Exclude(ctx, client.Unit{Type: p.Type, ID: p.ID}, reason), "reason")
+	return done, p.AddUnitAPIError(targets.Exclude(ctx, client.Unit{Type: p.Type, ID: p.ID}, reason), "reason")
 }

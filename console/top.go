@@ -21,7 +21,7 @@ const topRows = 12
 type topPage struct {
 	activity.Picture // a snapshot of the activity of all nodes
 
-	Verdict    label // whether there is a bottleneck or another problem
+	Verdict    Label // whether there is a bottleneck or another problem
 	Rows       []topRow
 	Parts      []partRow
 	Statements []activity.On[activity.Statement] // the running SQL statements, each with its node
@@ -42,27 +42,27 @@ type partRow struct {
 	Shares []int
 }
 
-func serveTop(v *visit) error {
+func serveTop(v *Visit) error {
 	page, err := loadTopPage(v)
 	if err != nil {
 		return err
 	}
-	return v.show(http.StatusOK, "top", "Request bottlenecks", page)
+	return v.Show(http.StatusOK, "top", "Request bottlenecks", page)
 }
 
 // serveTopNow renders the part of the page that is refreshed periodically.
-func serveTopNow(v *visit) error {
+func serveTopNow(v *Visit) error {
 	page, err := loadTopPage(v)
 	if err != nil {
 		return err
 	}
-	return v.render(http.StatusOK, "top", "now", "", page)
+	return v.Render(http.StatusOK, "top", "now", "", page)
 }
 
-func loadTopPage(v *visit) (topPage, error) {
-	ctx, cancel := v.pageContext()
+func loadTopPage(v *Visit) (topPage, error) {
+	ctx, cancel := v.PageContext()
 	defer cancel()
-	cluster, err := v.api.Cluster(ctx)
+	cluster, err := v.API.Cluster(ctx)
 	if err != nil {
 		return topPage{}, err
 	}
@@ -73,14 +73,14 @@ func loadTopPage(v *visit) (topPage, error) {
 }
 
 // sampleActivity samples the activity of all members concurrently, on behalf of the viewer.
-func sampleActivity(ctx context.Context, v *visit, cluster client.Cluster) (nodes []activity.Node, unanswered []activity.Unanswered) {
+func sampleActivity(ctx context.Context, v *Visit, cluster client.Cluster) (nodes []activity.Node, unanswered []activity.Unanswered) {
 	ctx, cancel := context.WithTimeout(ctx, activity.Patience) // the timeout for one node's sample
 	defer cancel()
 	samples, errs := make([]activity.Node, len(cluster.Members)), make([]error, len(cluster.Members))
 	var wg sync.WaitGroup
 	for i, m := range cluster.Members {
 		wg.Go(func() {
-			api := v.api
+			api := v.API
 			if m.ID != cluster.SeenBy {
 				api, errs[i] = peerClient(v, m)
 			}
@@ -92,7 +92,7 @@ func sampleActivity(ctx context.Context, v *visit, cluster client.Cluster) (node
 	wg.Wait()
 	for i, m := range cluster.Members {
 		reason := fmt.Sprintf("no response within %s", activity.Patience)
-		switch p, isProblem := asProblem(errs[i]); {
+		switch p, isProblem := AsProblem(errs[i]); {
 		case errs[i] == nil && samples[i].Node == m.ID:
 			nodes = append(nodes, samples[i])
 			continue
@@ -109,17 +109,17 @@ func sampleActivity(ctx context.Context, v *visit, cluster client.Cluster) (node
 }
 
 func newTopPage(p activity.Picture) topPage {
-	page := topPage{Picture: p, Verdict: label{Class: "good", Sign: "✓", Text: "healthy"}, Statements: p.Running(), Sessions: p.Lasting()}
+	page := topPage{Picture: p, Verdict: Label{Class: "good", Sign: "✓", Text: "healthy"}, Statements: p.Running(), Sessions: p.Lasting()}
 	switch {
 	case p.Limit.Kind != activity.None:
-		page.Verdict = label{Class: "bad", Sign: "⚠", Text: ""}
+		page.Verdict = Label{Class: "bad", Sign: "⚠", Text: ""}
 	case len(p.Findings) > 0:
-		page.Verdict = label{Class: "bad", Sign: "!", Text: "needs attention: see the problems below"}
+		page.Verdict = Label{Class: "bad", Sign: "!", Text: "needs attention: see the problems below"}
 	}
 	page.Statements, page.Sessions = page.Statements[:min(len(page.Statements), topRows)], page.Sessions[:min(len(page.Sessions), topRows)]
 	hasLatencyParts := false
 	for _, n := range p.Nodes {
-		row := topRow{Judged: n, P50: undefined, P95: undefined, P99: undefined}
+		row := topRow{Judged: n, P50: Undefined, P95: Undefined, P99: Undefined}
 		if r := n.Requests; r.PerSecond > 0 {
 			row.P50, row.P95, row.P99 = words.PreciseDuration(r.P50), words.PreciseDuration(r.P95), words.PreciseDuration(r.P99)
 		}
@@ -132,7 +132,7 @@ func newTopPage(p activity.Picture) topPage {
 		return page
 	}
 	for _, part := range activity.Parts() {
-		row := partRow{Name: sentenceCase(activity.Label(part))}
+		row := partRow{Name: SentenceCase(activity.Label(part))}
 		for _, n := range p.Nodes {
 			row.Shares = append(row.Shares, int(100*n.Time[part]+0.5))
 		}

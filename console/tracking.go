@@ -14,25 +14,25 @@ const trackingDelay = time.Minute
 type trackingRow struct {
 	client.TrackedDatabase
 
-	Label label
+	Label Label
 }
 
-func serveTracking(v *visit) error {
-	ctx, cancel := v.pageContext()
+func serveTracking(v *Visit) error {
+	ctx, cancel := v.PageContext()
 	defer cancel()
-	databases, err := v.api.TrackedDatabases(ctx)
+	databases, err := v.API.TrackedDatabases(ctx)
 	if err != nil {
 		return err
 	}
 	var rows []trackingRow
 	for _, d := range databases {
-		row := trackingRow{d, label{Class: "ok", Sign: "✓", Text: "recording"}}
+		row := trackingRow{d, Label{Class: "ok", Sign: "✓", Text: "recording"}}
 		if d.Problem != "" {
-			row.Label = label{Class: "critical", Sign: "⚠", Text: "failing"}
-		} else if d.Backlog > 0 && v.c.Now().Sub(d.Oldest) > trackingDelay {
-			row.Label = label{Class: "warn", Sign: "⚠", Text: "delayed"}
+			row.Label = Label{Class: "critical", Sign: "⚠", Text: "failing"}
+		} else if d.Backlog > 0 && v.Server.Now().Sub(d.Oldest) > trackingDelay {
+			row.Label = Label{Class: "warn", Sign: "⚠", Text: "delayed"}
 		}
 		rows = append(rows, row)
 	}
-	return v.show(http.StatusOK, "tracking", "SQL tracking", rows)
+	return v.Show(http.StatusOK, "tracking", "SQL tracking", rows)
 }

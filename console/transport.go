@@ -59,8 +59,8 @@ func (a *responseBuffer) Write(p []byte) (int, error) {
 	return a.body.Write(p)
 }
 
-// apiClient returns an in-process API client that authenticates with token.
-func (c *console) apiClient(r *http.Request, token string) (*client.Client, error) {
+// APIClient returns an in-process API client that authenticates with token.
+func (c *Server) APIClient(r *http.Request, token string) (*client.Client, error) {
 	// The host is never resolved. It is localhost because the client sends tokens over http only to loopback addresses.
 	return client.NewWith([]string{"http://localhost"}, client.Options{
 		HTTP: &http.Client{Transport: inProcessTransport{c.API, r}}, Token: token, HedgeAfter: -1,

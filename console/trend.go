@@ -10,21 +10,21 @@ import (
 	"github.com/xpd-platform/xpd/stats/figure"
 )
 
-// trend is a treatment's effect for each day, with confidence intervals.
-type trend struct {
-	name       string
-	scale      content.Scale
-	sequential bool // the test is sequential, so an interval that excludes 0 is significant on any day
-	dates      []string
-	effects    []figure.Effect
+// Trend is a treatment's effect for each day, with confidence intervals.
+type Trend struct {
+	Name       string
+	Scale      content.Scale
+	Sequential bool // the test is sequential, so an interval that excludes 0 is significant on any day
+	Dates      []string
+	Effects    []figure.Effect
 }
 
-// toChart returns the trend's chart, or false if there is too little data. The scale fits the later half of the days.
+// ToChart returns the trend's chart, or false if there is too little data. The scale fits the later half of the days.
 // The early intervals are clipped, because they are so wide that they would flatten the rest.
-func (t trend) toChart() (chart, bool) {
-	days := len(t.effects)
+func (t Trend) ToChart() (Chart, bool) {
+	days := len(t.Effects)
 	low, high, intervals := 0.0, 0.0, 0
-	for i, e := range t.effects {
+	for i, e := range t.Effects {
 		if !e.Interval.Defined {
 			continue
 		}
@@ -33,48 +33,48 @@ func (t trend) toChart() (chart, bool) {
 		}
 	}
 	if intervals < 2 || low == high {
-		return chart{}, false
+		return Chart{}, false
 	}
 	step := niceStep((high - low) / 4)
 	low, high = step*math.Floor(low/step), step*math.Ceil(high/step)
 	// A clipped interval must not appear to end at 0.
-	if low == 0 && slices.ContainsFunc(t.effects, func(e figure.Effect) bool { return e.Interval.Low < 0 }) {
+	if low == 0 && slices.ContainsFunc(t.Effects, func(e figure.Effect) bool { return e.Interval.Low < 0 }) {
 		low = -step
 	}
-	if high == 0 && slices.ContainsFunc(t.effects, func(e figure.Effect) bool { return e.Interval.High > 0 }) {
+	if high == 0 && slices.ContainsFunc(t.Effects, func(e figure.Effect) bool { return e.Interval.High > 0 }) {
 		high = step
 	}
 	y := func(v float64) float64 {
-		return roundPixel(chartHeight * (high - min(max(v, low), high)) / (high - low))
+		return RoundPixel(chartHeight * (high - min(max(v, low), high)) / (high - low))
 	}
-	c := chart{days: t.dates, Name: t.name, Zero: fmt.Sprintf("M0 %vH%v", y(0), chartWidth)}
-	if t.sequential {
-		c.Note = significantSince(t.dates, t.effects)
+	c := Chart{days: t.Dates, Name: t.Name, Zero: fmt.Sprintf("M0 %vH%v", y(0), Width)}
+	if t.Sequential {
+		c.Note = significantSince(t.Dates, t.Effects)
 	}
 	for n := math.Round(high / step); n*step >= low-step/2; n-- {
-		c.Scale = append(c.Scale, typeset(t.scale.Change(n*step)))
-		c.Grid += fmt.Sprintf("M0 %vH%v", y(n*step), chartWidth)
+		c.Scale = append(c.Scale, Typeset(t.Scale.Change(n*step)))
+		c.Grid += fmt.Sprintf("M0 %vH%v", y(n*step), Width)
 	}
-	width := chartWidth / float64(days)
+	width := Width / float64(days)
 	var upper, lower, middle []string
-	for i, e := range t.effects {
-		x := roundPixel((float64(i) + .5) * width)
-		text := dateText(t.dates[i]) + ": not enough data yet"
+	for i, e := range t.Effects {
+		x := RoundPixel((float64(i) + .5) * width)
+		text := DateText(t.Dates[i]) + ": not enough data yet"
 		if e.Interval.Defined {
 			upper = append(upper, fmt.Sprintf("%v %v", x, y(e.Interval.High)))
 			lower = append([]string{fmt.Sprintf("%v %v", x, y(e.Interval.Low))}, lower...)
 			middle = append(middle, fmt.Sprintf("%v %v", x, y(e.Estimate.Value)))
-			estimate, bounds := formatEffect(e, t.scale)
-			text = dateText(t.dates[i]) + ": " + estimate + ", " + bounds
+			estimate, bounds := FormatEffect(e, t.Scale)
+			text = DateText(t.Dates[i]) + ": " + estimate + ", " + bounds
 		}
-		c.Points = append(c.Points, chartPoint{roundPixel(float64(i) * width), roundPixel(width), text})
+		c.Points = append(c.Points, chartPoint{RoundPixel(float64(i) * width), RoundPixel(width), text})
 		if i == 0 || i == days-1 || i == days/2 && days > 2 {
-			c.Dates = append(c.Dates, dateText(t.dates[i]))
+			c.Dates = append(c.Dates, DateText(t.Dates[i]))
 		}
 	}
 	c.Band = "M" + strings.Join(append(upper, lower...), "L") + "Z"
 	c.Lines = []chartLine{{"line2", "", "M" + strings.Join(middle, "L")}}
-	c.Sum = fmt.Sprintf("%s: the confidence interval at the end of each day. Latest: %s. The table below lists every day.", t.name, c.Points[days-1].Text)
+	c.Sum = fmt.Sprintf("%s: the confidence interval at the end of each day. Latest: %s. The table below lists every day.", t.Name, c.Points[days-1].Text)
 	return c, true
 }
 
@@ -98,5 +98,5 @@ func significantSince(dates []string, effects []figure.Effect) string {
 	for since > 0 && side(effects[since-1].Interval) == now {
 		since--
 	}
-	return now + " 0 since " + dateText(dates[since])
+	return now + " 0 since " + DateText(dates[since])
 }

@@ -28,7 +28,7 @@ const (
 // uploadPage is the browser version of xpd import. The user uploads a file, maps its columns, checks a dry run and
 // starts the import.
 type uploadPage struct {
-	formErrors
+	Errors
 
 	Assignments bool       // import assignments instead of events
 	ID, File    string     // the stored upload's ID and file name
@@ -54,26 +54,26 @@ func (p *uploadPage) Has(name, value string) bool { return slices.Contains(p.Set
 func (p *uploadPage) Where(name string) string {
 	labels := uploadSettings()
 	for _, c := range slices.Concat(uploadColumns(true), uploadColumns(false)) {
-		labels = append(labels, option{Key: c.Name, Text: c.Label})
+		labels = append(labels, Option{Key: c.Name, Text: c.Label})
 	}
-	if i := slices.IndexFunc(labels, func(o option) bool { return o.Key == name }); i >= 0 {
+	if i := slices.IndexFunc(labels, func(o Option) bool { return o.Key == name }); i >= 0 {
 		return labels[i].Text
 	}
-	return sentenceCase(name)
+	return SentenceCase(name)
 }
 
 // Field returns the template data for one form input.
-func (p *uploadPage) Field(name, hint string) input {
+func (p *uploadPage) Field(name, hint string) Input {
 	return p.Input(name, p.Where(name), p.Settings.Get(name), hint)
 }
 
 // serveUpload serves the upload form and, after a POST, the preview or the result of the import.
-func serveUpload(v *visit, files *uploadStore) error {
-	if !v.may(access.RoleExperimenter, access.RoleIngest) {
-		return missingRoleError("experimenter or ingest")
+func serveUpload(v *Visit, files *Store) error {
+	if !v.May(access.RoleExperimenter, access.RoleIngest) {
+		return MissingRoleError("experimenter or ingest")
 	}
-	p := &uploadPage{formErrors: newFormErrors(), Assignments: v.posted("kind") == "assignments", Settings: url.Values{}}
-	if v.isPost() {
+	p := &uploadPage{Errors: NewErrors(), Assignments: v.Posted("kind") == "assignments", Settings: url.Values{}}
+	if v.IsPost() {
 		f, err := fileOf(v, files, p)
 		if err == nil && f != nil {
 			err = p.previewOrImport(v, f)
@@ -82,61 +82,61 @@ func serveUpload(v *visit, files *uploadStore) error {
 			return err
 		}
 	}
-	return v.show(p.status(), "upload", "Upload data", p)
+	return v.Show(p.Status(), "upload", "Upload data", p)
 }
 
 // fileOf returns the file that was uploaded with this request or an earlier one. If there is none, it returns nil and
 // records an error in p.
-func fileOf(v *visit, files *uploadStore, p *uploadPage) (*storedUpload, error) {
-	if id := v.posted("upload"); id != "" {
-		f := files.get(v.csrfToken, id)
+func fileOf(v *Visit, files *Store, p *uploadPage) (*File, error) {
+	if id := v.Posted("upload"); id != "" {
+		f := files.Get(v.CSRFToken, id)
 		if f == nil {
 			p.Problems["file"] = "The upload is no longer available: only the node that received it keeps it, for one hour. Select the file again."
 		}
 		return f, nil
 	}
-	file, header, err := v.r.FormFile("file")
+	file, header, err := v.Request.FormFile("file")
 	if err != nil {
 		p.Problems["file"] = "Select a file."
 		return nil, nil //nolint:nilnil // the page shows the error
 	}
 	defer file.Close()
-	if header.Size > maxStoredUploadBytes {
+	if header.Size > MaxFileBytes {
 		p.Problems["file"] = "The file is larger than 20 MB. Compress it as .zip or .gz, or use xpd import."
 		return nil, nil //nolint:nilnil // the page shows the error
 	}
-	return files.put(v.csrfToken, header.Filename, file)
+	return files.Put(v.CSRFToken, header.Filename, file)
 }
 
 // previewOrImport reads the form. It imports the file if the user confirmed the previewed settings, and otherwise does
 // a dry run.
-func (p *uploadPage) previewOrImport(v *visit, f *storedUpload) error {
-	f.busy.Lock()
-	defer f.busy.Unlock()
+func (p *uploadPage) previewOrImport(v *Visit, f *File) error {
+	f.Busy.Lock()
+	defer f.Busy.Unlock()
 	for _, c := range p.Columns() {
-		p.Settings.Set(c.Name, v.r.PostFormValue(c.Name))
+		p.Settings.Set(c.Name, v.Request.PostFormValue(c.Name))
 	}
 	for _, o := range uploadSettings() {
-		p.Settings.Set(o.Key, v.posted(o.Key))
+		p.Settings.Set(o.Key, v.Posted(o.Key))
 	}
-	p.Settings["property"] = v.r.PostForm["property"]
-	rows, err := rowsFromHeader(f.path(), p.Settings)
+	p.Settings["property"] = v.Request.PostForm["property"]
+	rows, err := rowsFromHeader(f.Path(), p.Settings)
 	if err != nil {
 		p.Problems["file"] = p.formatError(err, f)
 		return nil
 	}
-	p.ID, p.File, p.Header, p.Sample = f.id, f.name, nonemptyCells(rows[0]), newFileSample(rows)
-	isNewFile := v.posted("upload") == ""
+	p.ID, p.File, p.Header, p.Sample = f.ID, f.Name, nonemptyCells(rows[0]), newFileSample(rows)
+	isNewFile := v.Posted("upload") == ""
 	if isNewFile {
 		guessColumns(p.Header, p.Assignments, p.Settings)
 		p.Settings.Set("unit-type", "user")
-		p.Settings.Set("time-zone", v.zone.String())
+		p.Settings.Set("time-zone", v.Zone.String())
 	}
 	if err := p.checkAgainstCatalog(v); err != nil {
 		return err
 	}
 	run := p.newImportFunc(v)
-	if p.hasErrors() {
+	if p.HasErrors() {
 		if isNewFile {
 			p.reportErrorsAsMissing()
 		}
@@ -144,20 +144,20 @@ func (p *uploadPage) previewOrImport(v *visit, f *storedUpload) error {
 	}
 	settings := p.Settings.Encode()
 	o := csvimport.Options{
-		File: f.path(), Rejects: f.rejectsPath(), Restart: f.imported != settings, Remark: func(text string) { p.Remarks = append(p.Remarks, p.flagsToLabels(text)) },
+		File: f.Path(), Rejects: f.RejectsPath(), Restart: f.Imported != settings, Remark: func(text string) { p.Remarks = append(p.Remarks, p.flagsToLabels(text)) },
 		Format: csvimport.Format{
 			Separator: p.Settings.Get("separator"), Encoding: p.Settings.Get("encoding"), Sheet: p.Settings.Get("sheet"), ColumnNames: p.Settings.Get("column-names"),
 			FillMerged: p.Settings.Get("fill-merged"), NullValues: p.Settings.Get("null-values"),
 		},
 	}
-	if o.DryRun = !v.confirmPreview(v.posted("do") == "import", f.id, settings); o.DryRun {
+	if o.DryRun = !v.ConfirmPreview(v.Posted("do") == "import", f.ID, settings); o.DryRun {
 		o.Preview = p.addPreviewLine
 	} else {
-		f.imported = settings
+		f.Imported = settings
 	}
 	result, err := run(o)
-	_, isProblem := asProblem(err)
-	_, fixable := asFixableProblem(err)
+	_, isProblem := AsProblem(err)
+	_, fixable := AsFixableProblem(err)
 	switch {
 	case errors.Is(err, context.DeadlineExceeded) && !o.DryRun:
 		p.General = append(p.General, words.Count(result.Lines)+" lines were processed before the timeout. Click “Import file” again to continue. No line is stored twice.")
@@ -183,7 +183,7 @@ func (p *uploadPage) reportErrorsAsMissing() {
 }
 
 // newImportFunc returns a function that runs the import that the form describes. It records missing settings in p.
-func (p *uploadPage) newImportFunc(v *visit) func(csvimport.Options) (csvimport.Result, error) {
+func (p *uploadPage) newImportFunc(v *Visit) func(csvimport.Options) (csvimport.Result, error) {
 	for _, name := range []string{"unit-column", "treatment-column"} {
 		if p.Settings.Has(name) && p.Settings.Get(name) == "" {
 			p.Problems[name] = "Select a column."
@@ -199,34 +199,34 @@ func (p *uploadPage) newImportFunc(v *visit) func(csvimport.Options) (csvimport.
 				"Without a time column, all units are treated as exposed at the start of the run, and their earlier events are not counted.")
 		}
 		return func(o csvimport.Options) (csvimport.Result, error) {
-			return csvimport.ImportAssignments(v.ctx, v.api, o, a)
+			return csvimport.ImportAssignments(v.Ctx, v.API, o, a)
 		}
 	}
 	e := eventsOf(p.Settings, p.Problems)
 	if e.OccurredAtColumn == "" {
 		p.Warnings = append(p.Warnings, "Without a time column, all events get the current time.")
 	}
-	return func(o csvimport.Options) (csvimport.Result, error) { return csvimport.ImportEvents(v.ctx, v.api, o, e) }
+	return func(o csvimport.Options) (csvimport.Result, error) { return csvimport.ImportEvents(v.Ctx, v.API, o, e) }
 }
 
 // checkAgainstCatalog validates the form against the existing experiments and layers, if the viewer may see them.
-func (p *uploadPage) checkAgainstCatalog(v *visit) error {
-	if !v.may(readerRoles()...) {
+func (p *uploadPage) checkAgainstCatalog(v *Visit) error {
+	if !v.May(ReaderRoles()...) {
 		return nil
 	}
-	s, err := loadCatalog(v.ctx, v)
+	s, err := LoadCatalog(v.Ctx, v)
 	if err != nil {
 		return err
 	}
 	key, unitType := p.Settings.Get("experiment"), p.Settings.Get("unit-type")
-	started := findDependents(s.experiments, func(e client.Experiment) bool { return e.Run != nil })
-	for _, e := range started[:min(len(started), maxOptions)] {
+	started := FindDependents(s.Experiments, func(e client.Experiment) bool { return e.Run != nil })
+	for _, e := range started[:min(len(started), MaxOptions)] {
 		p.Others = append(p.Others, e.Key)
 	}
 	if key != "" && !slices.ContainsFunc(started, func(e client.Experiment) bool { return e.Key == key }) {
 		p.Problems["experiment"] = "No experiment with this key has been started."
 	}
-	if !slices.ContainsFunc(s.layers, func(l client.Layer) bool { return l.UnitType == unitType }) {
+	if !slices.ContainsFunc(s.Layers, func(l client.Layer) bool { return l.UnitType == unitType }) {
 		p.Warnings = append(p.Warnings, fmt.Sprintf("No experiment has the unit type “%s”, so no experiment will count these rows.", unitType))
 	}
 	return nil
@@ -252,23 +252,23 @@ func (p *uploadPage) flagsToLabels(text string) string {
 }
 
 // formatError formats an import error without the path of the temporary file.
-func (p *uploadPage) formatError(err error, f *storedUpload) string {
-	return sentence(strings.NewReplacer(f.path()+": ", "", f.path(), f.name).Replace(p.flagsToLabels(err.Error())))
+func (p *uploadPage) formatError(err error, f *File) string {
+	return Sentence(strings.NewReplacer(f.Path()+": ", "", f.Path(), f.Name).Replace(p.flagsToLabels(err.Error())))
 }
 
 // serveRejects sends the rejects file of an import.
-func serveRejects(v *visit, files *uploadStore) error {
-	f := files.get(v.csrfToken, v.r.FormValue("upload"))
+func serveRejects(v *Visit, files *Store) error {
+	f := files.Get(v.CSRFToken, v.Request.FormValue("upload"))
 	if f == nil {
-		return errNoPage
+		return ErrNoPage
 	}
-	file, err := os.Open(f.rejectsPath())
+	file, err := os.Open(f.RejectsPath())
 	if err != nil {
-		return errNoPage
+		return ErrNoPage
 	}
 	defer file.Close()
-	v.w.Header().Set("Content-Type", "text/csv; charset=utf-8")
-	v.w.Header().Set("Content-Disposition", mime.FormatMediaType("attachment", map[string]string{"filename": f.name + csvimport.RejectsSuffix}))
-	http.ServeContent(v.w, v.r, "", v.c.Now(), file)
+	v.Writer.Header().Set("Content-Type", "text/csv; charset=utf-8")
+	v.Writer.Header().Set("Content-Disposition", mime.FormatMediaType("attachment", map[string]string{"filename": f.Name + csvimport.RejectsSuffix}))
+	http.ServeContent(v.Writer, v.Request, "", v.Server.Now(), file)
 	return nil
 }

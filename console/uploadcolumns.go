@@ -44,8 +44,8 @@ func uploadColumns(assignments bool) []uploadColumn {
 }
 
 // uploadSettings returns the form's other fields, with their labels.
-func uploadSettings() []option {
-	return []option{
+func uploadSettings() []Option {
+	return []Option{
 		{Key: "experiment", Text: "Experiment"},
 		{Key: "unit-type", Text: "Unit type"},
 		{Key: "type", Text: "Event type of all lines"},
@@ -72,7 +72,7 @@ func guessColumns(header []string, assignments bool, into url.Values) {
 	separators := strings.NewReplacer("_", "", "-", "")
 	names := make([]string, len(header))
 	for i, name := range header {
-		names[i] = separators.Replace(keyFrom(name))
+		names[i] = separators.Replace(KeyFrom(name))
 	}
 	for _, c := range uploadColumns(assignments) {
 		for usual := range strings.FieldsSeq(c.commonNames) {
@@ -83,7 +83,7 @@ func guessColumns(header []string, assignments bool, into url.Values) {
 		}
 	}
 	for _, name := range header {
-		if key := keyFrom(name); key == "device" || key == "country" {
+		if key := KeyFrom(name); key == "device" || key == "country" {
 			into.Add("property", name)
 		}
 	}
@@ -205,7 +205,7 @@ func assignmentsOf(q url.Values) csvimport.Assignments {
 }
 
 // eventsOf returns the settings of an event import from the form's input q. It records invalid settings in errs.
-func eventsOf(q url.Values, errs problems) csvimport.Events {
+func eventsOf(q url.Values, errs Problems) csvimport.Events {
 	e := csvimport.Events{
 		UnitType: q.Get("unit-type"), UnitColumn: q.Get("unit-column"), IDColumn: q.Get("event-id-column"), OccurredAtColumn: q.Get("occurred-at-column"),
 		PropertyColumns: q["property"], Type: q.Get("type"), TypeColumn: q.Get("type-column"), ValueColumn: q.Get("value-column"),
@@ -220,7 +220,7 @@ func eventsOf(q url.Values, errs problems) csvimport.Events {
 		}
 		column, err := csvimport.ParseEventColumn(line)
 		if err != nil {
-			errs["event"] = sentence(err.Error())
+			errs["event"] = Sentence(err.Error())
 		}
 		e.Columns = append(e.Columns, column)
 	}

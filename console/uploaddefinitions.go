@@ -20,7 +20,7 @@ const maxDefinitionsBytes = 64 << 10
 
 // definitionsPage is the browser version of xpd apply, which creates and updates definitions from a YAML text.
 type definitionsPage struct {
-	formErrors
+	Errors
 
 	Text, Reason string   // the YAML text, and the reason for the change
 	AcceptBias   bool     // apply the steps even if they bias results
@@ -39,7 +39,7 @@ type definitionsPage struct {
 type plannedStep struct {
 	manifest.Step
 
-	Affected *impactView
+	Affected *ImpactView
 	Cautions []string
 }
 
@@ -48,24 +48,24 @@ func (p *definitionsPage) AffectsFlags() bool {
 	return slices.ContainsFunc(p.Steps, func(s plannedStep) bool { return s.Affected.AffectsUnits() })
 }
 
-func uploadDefinitions(v *visit) error {
-	if !v.may(access.RoleExperimenter, access.RoleOwner) {
-		return missingRoleError("experimenter")
+func uploadDefinitions(v *Visit) error {
+	if !v.May(access.RoleExperimenter, access.RoleOwner) {
+		return MissingRoleError("experimenter")
 	}
 	p := &definitionsPage{
-		formErrors: newFormErrors(), Text: strings.ReplaceAll(v.r.PostFormValue("text"), "\r\n", "\n"), Reason: v.posted("reason"), AcceptBias: v.r.PostForm.Has("accept_bias"),
+		Errors: NewErrors(), Text: strings.ReplaceAll(v.Request.PostFormValue("text"), "\r\n", "\n"), Reason: v.Posted("reason"), AcceptBias: v.Request.PostForm.Has("accept_bias"),
 	}
-	if v.isPost() {
+	if v.IsPost() {
 		if err := p.previewOrApply(v); err != nil {
 			return err
 		}
 	}
-	return v.show(p.status(), "definitions", "Upload definitions", p)
+	return v.Show(p.Status(), "definitions", "Upload definitions", p)
 }
 
 // parseInput parses the uploaded file, or else the text in the form.
-func (p *definitionsPage) parseInput(v *visit) (manifest.Set, error) {
-	if file, _, err := v.r.FormFile("file"); err == nil {
+func (p *definitionsPage) parseInput(v *Visit) (manifest.Set, error) {
+	if file, _, err := v.Request.FormFile("file"); err == nil {
 		content, err := io.ReadAll(io.LimitReader(file, maxDefinitionsBytes+1))
 		if err := errors.Join(err, file.Close()); err != nil {
 			return manifest.Set{}, err
@@ -80,9 +80,9 @@ func (p *definitionsPage) parseInput(v *visit) (manifest.Set, error) {
 	case strings.TrimSpace(p.Text) == "":
 		p.Problems["text"] = "Select a file, or paste its contents."
 	default:
-		want, lineProblems := manifest.Parse("this text", []byte(p.Text), compileRule)
+		want, lineProblems := manifest.Parse("this text", []byte(p.Text), CompileRule)
 		for _, w := range lineProblems[:min(len(lineProblems), shownRejects)] {
-			p.Lines = append(p.Lines, formatLineError(w.Line, w.Field, w.Reason))
+			p.Lines = append(p.Lines, FormatLineError(w.Line, w.Field, w.Reason))
 		}
 		if len(p.Lines) > 0 {
 			p.Problems["text"], p.Lines = p.Lines[0], p.Lines[1:]
@@ -93,27 +93,27 @@ func (p *definitionsPage) parseInput(v *visit) (manifest.Set, error) {
 }
 
 // previewOrApply plans the steps, and applies them if the user confirmed the same plan.
-func (p *definitionsPage) previewOrApply(v *visit) error {
+func (p *definitionsPage) previewOrApply(v *Visit) error {
 	want, err := p.parseInput(v)
-	if err != nil || p.hasErrors() {
+	if err != nil || p.HasErrors() {
 		return err
 	}
-	ctx := experiment.WithNote(v.ctx, experiment.Note{Reason: p.Reason, AcceptBias: p.AcceptBias})
-	steps, err := manifest.Plan(ctx, v.api, want)
+	ctx := experiment.WithNote(v.Ctx, experiment.Note{Reason: p.Reason, AcceptBias: p.AcceptBias})
+	steps, err := manifest.Plan(ctx, v.API, want)
 	if err != nil {
 		return p.addFailure(v, err)
 	}
 	for _, step := range steps {
-		p.Steps = append(p.Steps, plannedStep{step, describeImpactIfRelevant(v, step.Impact, false), slices.DeleteFunc(slices.Clone(step.Warnings), isImpactWarning)})
+		p.Steps = append(p.Steps, plannedStep{step, DescribeImpactIfRelevant(v, step.Impact, false), slices.DeleteFunc(slices.Clone(step.Warnings), IsImpactWarning)})
 	}
-	if p.Planned = !v.confirmPreview(v.posted("do") == "apply", p.Text, steps); p.Planned {
+	if p.Planned = !v.ConfirmPreview(v.Posted("do") == "apply", p.Text, steps); p.Planned {
 		return nil
 	}
 	return p.applySteps(ctx, v, steps)
 }
 
 // applySteps takes the steps in order, until one fails.
-func (p *definitionsPage) applySteps(ctx context.Context, v *visit, steps []manifest.Step) (err error) {
+func (p *definitionsPage) applySteps(ctx context.Context, v *Visit, steps []manifest.Step) (err error) {
 	manifest.Apply(ctx, steps, func(step manifest.Step, result manifest.Result) {
 		switch result.Outcome {
 		case manifest.Applied:
@@ -130,16 +130,16 @@ func (p *definitionsPage) applySteps(ctx context.Context, v *visit, steps []mani
 }
 
 // addFailure shows why a step failed. If the request has ended and nothing was applied, it returns err instead.
-func (p *definitionsPage) addFailure(v *visit, err error) error {
-	if v.ctx.Err() != nil && len(p.Done)+len(p.Waiting) == 0 {
+func (p *definitionsPage) addFailure(v *Visit, err error) error {
+	if v.Ctx.Err() != nil && len(p.Done)+len(p.Waiting) == 0 {
 		return err
 	}
 	text := err.Error()
-	if problem, ok := asProblem(err); ok {
+	if problem, ok := AsProblem(err); ok {
 		p.Bias = problem.Type == client.ProblemBias
 		detail := strings.TrimSuffix(problem.Detail, ". To make the change anyway, set accept_bias=1")
 		text = strings.Replace(text, problem.Error(), strings.TrimPrefix(problem.Field+": "+detail, ": "), 1)
 	}
-	p.General = append(p.General, sentence(text))
+	p.General = append(p.General, Sentence(text))
 	return nil
 }

@@ -15,52 +15,56 @@ import (
 
 // The limits for uploads. Larger files should be loaded with xpd import, so that nobody has to wait in a browser.
 const (
-	maxStoredUploadBytes = 20 << 20
-	maxStoredUploads     = 8
-	uploadTTL            = time.Hour
+	MaxFileBytes     = 20 << 20
+	maxStoredUploads = 8
+	uploadTTL        = time.Hour
 )
 
-// withUpload wraps a handler whose form may include a file. It extends the write deadline, which started with the
+// WithUpload wraps a handler whose form may include a file. It extends the write deadline, which started with the
 // upload's first byte, and removes the form's temporary files afterwards.
-func withUpload(h handler) handler {
-	return func(v *visit) error {
-		_ = http.NewResponseController(v.w).SetWriteDeadline(time.Now().Add(reportTimeout + pageTimeout)) // fails only on a closed connection
-		if form := v.r.MultipartForm; form != nil {
+func WithUpload(h Handler) Handler {
+	return func(v *Visit) error {
+		_ = http.NewResponseController(v.Writer).SetWriteDeadline(time.Now().Add(ReportTimeout + PageTimeout)) // fails only on a closed connection
+		if form := v.Request.MultipartForm; form != nil {
 			defer func() { _ = form.RemoveAll() }() // the system also clears temporary files
 		}
 		return h(v)
 	}
 }
 
-// uploadStore keeps uploaded files between the preview and the import, because a browser does not send a file twice.
-type uploadStore struct {
+// Store keeps uploaded files between the preview and the import, because a browser does not send a file twice.
+type Store struct {
 	mu    sync.Mutex
-	files []*storedUpload // oldest first
+	files []*File // oldest first
 }
 
-// storedUpload is one uploaded file. It has its own directory, which also holds the import's checkpoint and rejects
+// File is one uploaded file. It has its own directory, which also holds the import's checkpoint and rejects
 // file.
-type storedUpload struct {
-	id, name, dir string
+type File struct {
+	ID, Name, dir string
 	owner         string // the uploader's CSRF token; no other browser can access the file
 
-	busy     sync.Mutex // held during a preview, an import or the removal of the file
-	imported string     // the settings of the last import, to which the checkpoint belongs
+	Busy     sync.Mutex // held during a preview, an import or the removal of the file
+	Imported string     // the settings of the last import, to which the checkpoint belongs
 }
 
-func newUploadStore() *uploadStore { return &uploadStore{} }
+// NewStore returns an empty store.
+func NewStore() *Store { return &Store{} }
 
-func (f *storedUpload) path() string        { return filepath.Join(f.dir, "upload") }
-func (f *storedUpload) rejectsPath() string { return filepath.Join(f.dir, "rejects.csv") }
+// Path returns the path of the uploaded content.
+func (f *File) Path() string { return filepath.Join(f.dir, "upload") }
 
-// put stores a file for uploadTTL, and evicts the oldest file if there are too many. owner is the uploader's CSRF token.
-func (s *uploadStore) put(owner, name string, content io.Reader) (*storedUpload, error) {
+// RejectsPath returns the path of the file with the lines that the import rejected.
+func (f *File) RejectsPath() string { return filepath.Join(f.dir, "rejects.csv") }
+
+// Put stores a file for uploadTTL, and evicts the oldest file if there are too many. owner is the uploader's CSRF token.
+func (s *Store) Put(owner, name string, content io.Reader) (*File, error) {
 	dir, err := os.MkdirTemp("", "xpd-upload-")
 	if err != nil {
 		return nil, fmt.Errorf("store the uploaded file: %w", err)
 	}
-	f := &storedUpload{id: rand.Text(), name: name, dir: dir, owner: owner}
-	file, err := os.OpenFile(f.path(), os.O_WRONLY|os.O_CREATE, 0o600)
+	f := &File{ID: rand.Text(), Name: name, dir: dir, owner: owner}
+	file, err := os.OpenFile(f.Path(), os.O_WRONLY|os.O_CREATE, 0o600)
 	if err == nil {
 		_, err = io.Copy(file, content)
 		err = errors.Join(err, file.Close())
@@ -79,26 +83,26 @@ func (s *uploadStore) put(owner, name string, content io.Reader) (*storedUpload,
 	return f, nil
 }
 
-// get returns the upload with the given ID, or nil if it has expired or its uploader's CSRF token is not owner.
-func (s *uploadStore) get(owner, id string) *storedUpload {
+// Get returns the upload with the given ID, or nil if it has expired or its uploader's CSRF token is not owner.
+func (s *Store) Get(owner, id string) *File {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if i := slices.IndexFunc(s.files, func(f *storedUpload) bool { return f.id == id && f.owner == owner }); i >= 0 {
+	if i := slices.IndexFunc(s.files, func(f *File) bool { return f.ID == id && f.owner == owner }); i >= 0 {
 		return s.files[i]
 	}
 	return nil
 }
 
-func (s *uploadStore) remove(f *storedUpload) {
+func (s *Store) remove(f *File) {
 	s.mu.Lock()
-	s.files = slices.DeleteFunc(s.files, func(o *storedUpload) bool { return o == f })
+	s.files = slices.DeleteFunc(s.files, func(o *File) bool { return o == f })
 	s.mu.Unlock()
-	f.busy.Lock()
-	defer f.busy.Unlock()
+	f.Busy.Lock()
+	defer f.Busy.Unlock()
 	_ = os.RemoveAll(f.dir) // the system also clears temporary files
 }
 
-// withStore returns a handler that calls h with the store files.
-func withStore(files *uploadStore, h func(*visit, *uploadStore) error) handler {
-	return func(v *visit) error { return h(v, files) }
+// WithStore returns a handler that calls h with the store files.
+func WithStore(files *Store, h func(*Visit, *Store) error) Handler {
+	return func(v *Visit) error { return h(v, files) }
 }

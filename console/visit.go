@@ -14,43 +14,43 @@ import (
 	"github.com/xpd-platform/xpd/internal/access"
 )
 
-// visit holds the state of one console request: the viewer's identity, time zone and API client.
-type visit struct {
-	c         *console
-	w         http.ResponseWriter
-	r         *http.Request
-	ctx       context.Context //nolint:containedctx // a visit lives only as long as its request
-	api       *client.Client
-	zone      *time.Location
-	csrfToken string // the CSRF token that forms must include
-	ssoUser   string // the user whom the proxy or the OpenID Connect provider authenticated; if empty, token applies
+// Visit holds the state of one console request: the viewer's identity, time zone and API client.
+type Visit struct {
+	Server    *Server
+	Writer    http.ResponseWriter
+	Request   *http.Request
+	Ctx       context.Context //nolint:containedctx // a visit lives only as long as its request
+	API       *client.Client
+	Zone      *time.Location
+	CSRFToken string // the CSRF token that forms must include
+	SSOUser   string // the user whom the proxy or the OpenID Connect provider authenticated; if empty, Token applies
 
-	token string // the session's token, or empty
-	roles []access.Role
+	Token string // the session's token, or empty
+	Roles []access.Role
 
-	name   string // the token's name, or ssoUser
-	person string // the person who owns the token, or ssoUser
+	Name   string // the token's name, or SSOUser
+	Person string // the person who owns the token, or SSOUser
 
 	confirmation confirmation
-	missing      missingEvents // set by the code that fetches the page's result
-	age          resultAge     // likewise
+	Missing      MissingEvents // set by the code that fetches the page's result
+	age          ResultAge     // likewise
 }
 
-// handler responds to a console request. It returns an error only if it has written nothing.
-type handler func(v *visit) error
+// Handler responds to a console request. It returns an error only if it has written nothing.
+type Handler func(v *Visit) error
 
 // maxUploadBytes limits a request that includes a file.
 const maxUploadBytes = 64 << 20
 
-// errNoPage means that no page exists at the requested path.
-var errNoPage = errors.New("page not found")
+// ErrNoPage means that no page exists at the requested path.
+var ErrNoPage = errors.New("page not found")
 
-// serve adapts h to net/http. It requires a sign-in, checks forms for CSRF, and renders errors as a page.
-func (c *console) serve(h handler) http.HandlerFunc {
+// Serve adapts h to net/http. It requires a sign-in, checks forms for CSRF, and renders errors as a page.
+func (c *Server) Serve(h Handler) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
-		ctx, cancel := context.WithTimeout(r.Context(), reportTimeout)
+		ctx, cancel := context.WithTimeout(r.Context(), ReportTimeout)
 		defer cancel()
-		v := &visit{c: c, w: w, r: r, ctx: ctx, zone: loadZone(browserZoneName(r), time.UTC)}
+		v := &Visit{Server: c, Writer: w, Request: r, Ctx: ctx, Zone: loadZone(browserZoneName(r), time.UTC)}
 		principal, named, problem := c.Proxy.SignedInUser(r)
 		if problem != nil {
 			v.showError(problem)
@@ -61,8 +61,8 @@ func (c *console) serve(h handler) http.HandlerFunc {
 			v.actAs(principal) //nolint:contextcheck // v holds the context
 		}
 		defer func() {
-			if v.r.MultipartForm != nil { // net/http cleans up only the original request, not a copy
-				_ = v.r.MultipartForm.RemoveAll()
+			if v.Request.MultipartForm != nil { // net/http cleans up only the original request, not a copy
+				_ = v.Request.MultipartForm.RemoveAll()
 			}
 		}()
 		if reloadIfCrossSite(v) {
@@ -72,8 +72,8 @@ func (c *console) serve(h handler) http.HandlerFunc {
 			v.showError(err)
 			return
 		}
-		if v.api == nil {
-			_ = v.redirect(signInURL(r))
+		if v.API == nil {
+			_ = v.Redirect(signInURL(r))
 			return
 		}
 		err := checkFormAccess(v) //nolint:contextcheck // v holds the context
@@ -100,15 +100,15 @@ func signInURL(r *http.Request) string {
 }
 
 // actAs makes the visit's API calls act as a user who signed in with single sign-on, and therefore has no token.
-func (v *visit) actAs(user access.Principal) {
-	v.ssoUser, v.name, v.person, v.roles = user.Name, user.Name, user.Name, user.Roles
-	v.ctx = access.WithPreauthenticated(v.ctx, user)
-	v.r = v.r.WithContext(access.WithPreauthenticated(v.r.Context(), user))
+func (v *Visit) actAs(user access.Principal) {
+	v.SSOUser, v.Name, v.Person, v.Roles = user.Name, user.Name, user.Name, user.Roles
+	v.Ctx = access.WithPreauthenticated(v.Ctx, user)
+	v.Request = v.Request.WithContext(access.WithPreauthenticated(v.Request.Context(), user))
 }
 
 // maxBodyBytes returns the size limit of a form. Only viewers who may import can send large files.
-func maxBodyBytes(v *visit) int64 {
-	if strings.HasPrefix(v.r.URL.Path, Root+"upload") && v.may(access.RoleIngest, access.RoleExperimenter, access.RoleOwner) {
+func maxBodyBytes(v *Visit) int64 {
+	if strings.HasPrefix(v.Request.URL.Path, Root+"upload") && v.May(access.RoleIngest, access.RoleExperimenter, access.RoleOwner) {
 		return maxUploadBytes
 	}
 	return maxFormBytes
@@ -117,77 +117,77 @@ func maxBodyBytes(v *visit) int64 {
 // reloadIfCrossSite handles a navigation from another site, such as a link in an email, and reports whether it did.
 // Browsers send no same-site cookies with such a request, so the viewer would appear to be signed out. The response
 // makes the browser request the page again from this site.
-func reloadIfCrossSite(v *visit) bool {
-	q := v.r.URL.Query()
-	if v.r.Method != http.MethodGet || v.r.URL.Path == Root+"shared" || v.r.Header.Get("Sec-Fetch-Site") != "cross-site" || q.Has("followed") {
+func reloadIfCrossSite(v *Visit) bool {
+	q := v.Request.URL.Query()
+	if v.Request.Method != http.MethodGet || v.Request.URL.Path == Root+"shared" || v.Request.Header.Get("Sec-Fetch-Site") != "cross-site" || q.Has("followed") {
 		return false
 	}
 	q.Set("followed", "1")
-	next := url.URL{Path: v.r.URL.Path, RawPath: v.r.URL.RawPath, RawQuery: q.Encode()}
-	refreshTo(v.w, next.String())
+	next := url.URL{Path: v.Request.URL.Path, RawPath: v.Request.URL.RawPath, RawQuery: q.Encode()}
+	RefreshTo(v.Writer, next.String())
 	return true
 }
 
-// refreshTo sends the browser to a path of the console. Unlike a redirect, it makes the next request a same-site request.
-func refreshTo(w http.ResponseWriter, path string) {
+// RefreshTo sends the browser to a path of the console. Unlike a redirect, it makes the next request a same-site request.
+func RefreshTo(w http.ResponseWriter, path string) {
 	w.Header().Set("Refresh", "0; url="+path)
 	w.WriteHeader(http.StatusOK)
 }
 
-// authenticate identifies the viewer, checks a submitted form for CSRF, and sets v.api. It leaves v.api nil if the
+// authenticate identifies the viewer, checks a submitted form for CSRF, and sets v.API. It leaves v.API nil if the
 // viewer has to sign in first.
-func authenticate(v *visit) (err error) {
-	isSignIn := slices.Contains([]string{Root + "sign-in", oidcPath, oidcCallbackPath}, v.r.URL.Path)
-	if v.c.OIDC != nil && !isSignIn { // a sign-in must not act with the rights of the session that it replaces
+func authenticate(v *Visit) (err error) {
+	isSignIn := slices.Contains([]string{Root + "sign-in", OIDCPath, OIDCCallbackPath}, v.Request.URL.Path)
+	if v.Server.OIDC != nil && !isSignIn { // a sign-in must not act with the rights of the session that it replaces
 		resumeUserSession(v)
 	}
-	needsToken := v.c.Tokens != nil && v.ssoUser == "" // with a proxy user, the session may belong to another user
+	needsToken := v.Server.Tokens != nil && v.SSOUser == "" // with a proxy user, the session may belong to another user
 	if needsToken {
-		token := v.c.Sessions.Token(v.ctx, cookieValue(v.r, sessionCookie))
-		if holder := v.c.Tokens.Lookup(token, v.c.Now()); len(holder.Roles) > 0 {
-			v.token, v.name, v.person, v.roles = token, holder.Name, holder.UserName(), holder.Roles
+		token := v.Server.Sessions.Token(v.Ctx, CookieValue(v.Request, sessionCookie))
+		if holder := v.Server.Tokens.Lookup(token, v.Server.Now()); len(holder.Roles) > 0 {
+			v.Token, v.Name, v.Person, v.Roles = token, holder.Name, holder.UserName(), holder.Roles
 		}
 	}
-	if v.r.Method == http.MethodPost {
-		v.r.Body = http.MaxBytesReader(v.w, v.r.Body, maxBodyBytes(v))
-		if err := v.c.checkCSRF(v.r); err != nil {
+	if v.Request.Method == http.MethodPost {
+		v.Request.Body = http.MaxBytesReader(v.Writer, v.Request.Body, maxBodyBytes(v))
+		if err := v.Server.checkCSRF(v.Request); err != nil {
 			return err
 		}
-		v.zone = loadZone(v.r.PostFormValue("form_zone"), v.zone) // Another tab may have changed the cookie since the form was shown.
+		v.Zone = loadZone(v.Request.PostFormValue("form_zone"), v.Zone) // Another tab may have changed the cookie since the form was shown.
 	}
-	v.csrfToken = v.ensureCSRFToken()
-	if needsToken && v.token == "" && !isSignIn && !slices.Contains([]string{Root + "sign-out", Root + "shared"}, v.r.URL.Path) {
+	v.CSRFToken = v.ensureCSRFToken()
+	if needsToken && v.Token == "" && !isSignIn && !slices.Contains([]string{Root + "sign-out", Root + "shared"}, v.Request.URL.Path) {
 		return nil
 	}
-	v.api, err = v.c.apiClient(v.r, v.token)
+	v.API, err = v.Server.APIClient(v.Request, v.Token)
 	return err
 }
 
 // hasSession reports whether the viewer has a session, and can therefore sign out.
-func (v *visit) hasSession() bool { return v.token != "" || v.c.OIDC != nil && v.ssoUser != "" }
+func (v *Visit) hasSession() bool { return v.Token != "" || v.Server.OIDC != nil && v.SSOUser != "" }
 
 // mayReload reports whether the browser can repeat the request without side effects.
-func (v *visit) mayReload() bool {
-	return v.r.Method == http.MethodGet && v.r.URL.Path != oidcCallbackPath
+func (v *Visit) mayReload() bool {
+	return v.Request.Method == http.MethodGet && v.Request.URL.Path != OIDCCallbackPath
 }
 
-// pageContext returns a context with the timeout for fast API calls.
-func (v *visit) pageContext() (context.Context, context.CancelFunc) {
-	return context.WithTimeout(v.ctx, pageTimeout)
+// PageContext returns a context with the timeout for fast API calls.
+func (v *Visit) PageContext() (context.Context, context.CancelFunc) {
+	return context.WithTimeout(v.Ctx, PageTimeout)
 }
 
-// redirect sends the browser to another page.
-func (v *visit) redirect(path string) error {
-	http.Redirect(v.w, v.r, path, http.StatusSeeOther) //nolint:gosec,nolintlint // every caller passes a path below Root; gosec does not always report this call
+// Redirect sends the browser to another page.
+func (v *Visit) Redirect(path string) error {
+	http.Redirect(v.Writer, v.Request, path, http.StatusSeeOther) //nolint:gosec,nolintlint // every caller passes a path below Root; gosec does not always report this call
 	return nil
 }
 
-// serveHome redirects to the first page that the viewer may see.
-func serveHome(v *visit) error {
-	if v.c.Tokens == nil {
-		return v.redirect(Root + "experiments")
+// ServeHome redirects to the first page that the viewer may see.
+func ServeHome(v *Visit) error {
+	if v.Server.Tokens == nil {
+		return v.Redirect(Root + "experiments")
 	}
-	return v.redirect(firstPage(v.roles))
+	return v.Redirect(firstPage(v.Roles))
 }
 
 // errorPage is the template data of the error page.
@@ -198,63 +198,65 @@ type errorPage struct {
 }
 
 // showError renders the error page for err.
-func (v *visit) showError(err error) {
-	if isChangeRequest(err) { // The API reports this outcome as a refusal, but the user has done nothing wrong.
-		_ = v.redirect(changeRequestedURL)
+func (v *Visit) showError(err error) {
+	if IsChangeRequest(err) { // The API reports this outcome as a refusal, but the user has done nothing wrong.
+		_ = v.Redirect(ChangeRequestedURL)
 		return
 	}
 	status, f := http.StatusInternalServerError, errorPage{Text: "Internal error"}
-	p, isProblem := asProblem(err)
+	p, isProblem := AsProblem(err)
 	switch {
 	case errors.Is(err, errCSRF):
-		status, f = http.StatusForbidden, errorPage{Text: "Form rejected", Detail: sentence(err.Error())}
+		status, f = http.StatusForbidden, errorPage{Text: "Form rejected", Detail: Sentence(err.Error())}
 	case errors.Is(err, access.ErrInvalidUserName):
-		status, f = http.StatusUnauthorized, errorPage{Text: "You are not signed in", Detail: sentence(err.Error())}
-	case errors.Is(err, errNoLink):
-		status, f = http.StatusNotFound, errorPage{Text: "This link is no longer valid", Detail: sentence(err.Error())}
-	case errors.Is(err, errStillComputing):
-		status, f = http.StatusServiceUnavailable, errorPage{Text: "The results are not ready yet", Detail: sentence(err.Error())}
-	case errors.Is(err, errNoPage):
+		status, f = http.StatusUnauthorized, errorPage{Text: "You are not signed in", Detail: Sentence(err.Error())}
+	case errors.Is(err, ErrNoLink):
+		status, f = http.StatusNotFound, errorPage{Text: "This link is no longer valid", Detail: Sentence(err.Error())}
+	case errors.Is(err, ErrStillComputing):
+		status, f = http.StatusServiceUnavailable, errorPage{Text: "The results are not ready yet", Detail: Sentence(err.Error())}
+	case errors.Is(err, ErrNoPage):
 		status, f = http.StatusNotFound, errorPage{Text: "Page not found"}
-	case isProblem && p.Status == http.StatusUnauthorized && v.c.Tokens != nil:
-		status, f = p.Status, errorPage{"Please sign in again", sentence(p.Detail), true}
+	case isProblem && p.Status == http.StatusUnauthorized && v.Server.Tokens != nil:
+		status, f = p.Status, errorPage{"Please sign in again", Sentence(p.Detail), true}
 	case isProblem && p.Status == http.StatusForbidden:
-		status, f = p.Status, errorPage{"Permission denied", sentence(p.Detail), v.hasSession()}
+		status, f = p.Status, errorPage{"Permission denied", Sentence(p.Detail), v.hasSession()}
 	case isProblem && p.Status == http.StatusNotFound:
-		status, f = p.Status, errorPage{Text: "Not found", Detail: sentence(p.Detail)}
+		status, f = p.Status, errorPage{Text: "Not found", Detail: Sentence(p.Detail)}
 	case isProblem:
-		status, f = p.Status, errorPage{Text: sentence(p.Title), Detail: sentence(p.Detail)}
+		status, f = p.Status, errorPage{Text: Sentence(p.Title), Detail: Sentence(p.Detail)}
 	case errors.Is(err, context.DeadlineExceeded):
 		status, f = http.StatusServiceUnavailable, errorPage{
 			Text: "The cluster did not respond in time", Detail: "Reload the page in a moment. The Cluster page shows any problems.",
 		}
 	}
-	if status == http.StatusInternalServerError && v.ctx.Err() == nil {
-		v.c.Logger.ErrorContext(v.ctx, "failed to serve a console page", "path", v.r.URL.Path, "error", err)
+	if status == http.StatusInternalServerError && v.Ctx.Err() == nil {
+		v.Server.Logger.ErrorContext(v.Ctx, "failed to serve a console page", "path", v.Request.URL.Path, "error", err)
 	}
-	if err := v.show(status, "failure", f.Text, f); err != nil {
-		v.c.Logger.ErrorContext(v.ctx, "failed to serve a console page", "path", v.r.URL.Path, "error", err)
-		http.Error(v.w, "Internal error.", http.StatusInternalServerError)
+	if err := v.Show(status, "failure", f.Text, f); err != nil {
+		v.Server.Logger.ErrorContext(v.Ctx, "failed to serve a console page", "path", v.Request.URL.Path, "error", err)
+		http.Error(v.Writer, "Internal error.", http.StatusInternalServerError)
 	}
 }
 
-// posted returns a field of the submitted form, trimmed and with CRLF converted to LF.
-func (v *visit) posted(name string) string { return normalizeInput(v.r.PostFormValue(name)) }
+// Posted returns a field of the submitted form, trimmed and with CRLF converted to LF.
+func (v *Visit) Posted(name string) string { return NormalizeInput(v.Request.PostFormValue(name)) }
 
-func normalizeInput(text string) string {
+// NormalizeInput converts a form's line endings to newlines, and trims surrounding whitespace.
+func NormalizeInput(text string) string {
 	return strings.TrimSpace(strings.ReplaceAll(text, "\r\n", "\n"))
 }
 
-// requestedRun returns the run number in the request, or 0 for the latest run.
-func (v *visit) requestedRun() int {
-	no, _ := strconv.Atoi(v.r.FormValue("run")) // an invalid number selects the latest run
+// RequestedRun returns the run number in the request, or 0 for the latest run.
+func (v *Visit) RequestedRun() int {
+	no, _ := strconv.Atoi(v.Request.FormValue("run")) // an invalid number selects the latest run
 	return max(no, 0)
 }
 
-func (v *visit) isPost() bool { return v.r.Method == http.MethodPost }
+// IsPost reports whether the request submits a form.
+func (v *Visit) IsPost() bool { return v.Request.Method == http.MethodPost }
 
-// versionOf returns the version for which a form was rendered, or 0 if the form has none.
-func versionOf(r *http.Request) int64 {
+// VersionOf returns the version for which a form was rendered, or 0 if the form has none.
+func VersionOf(r *http.Request) int64 {
 	n, _ := strconv.ParseInt(r.PostFormValue("version"), 10, 64) // the API rejects an invalid version
 	return n
 }

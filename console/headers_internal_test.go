@@ -82,10 +82,10 @@ func TestTemplates_keepReleasedHeaders(t *testing.T) {
 func downloadHeader(t *testing.T, head string) string {
 	t.Helper()
 	var names []string
-	_, err := rewriteTables([]byte("<table>"+head+"<tbody><tr><td></td></tr></tbody></table>"), func(_ *bytes.Buffer, parsed table) error {
-		for _, cell := range parsed.cells()[0] {
-			if cell.text != "" {
-				names = append(names, cell.text)
+	_, err := Rewrite([]byte("<table>"+head+"<tbody><tr><td></td></tr></tbody></table>"), func(_ *bytes.Buffer, parsed Table) error {
+		for _, cell := range parsed.Cells()[0] {
+			if cell.Text != "" {
+				names = append(names, cell.Text)
 			}
 		}
 		return nil
