@@ -14,15 +14,38 @@ import (
 	"net/http"
 	"strings"
 
+	"github.com/xpd-platform/xpd/console/internal/cluster"
+	"github.com/xpd-platform/xpd/console/internal/customers"
+	"github.com/xpd-platform/xpd/console/internal/experimentform"
+	"github.com/xpd-platform/xpd/console/internal/experimentlist"
+	"github.com/xpd-platform/xpd/console/internal/experimentpage"
+	"github.com/xpd-platform/xpd/console/internal/flags"
+	"github.com/xpd-platform/xpd/console/internal/library"
+	"github.com/xpd-platform/xpd/console/internal/lifecycle"
+	"github.com/xpd-platform/xpd/console/internal/pipelines"
+	"github.com/xpd-platform/xpd/console/internal/recommendations"
+	"github.com/xpd-platform/xpd/console/internal/samplesize"
+	"github.com/xpd-platform/xpd/console/internal/sdks"
+	"github.com/xpd-platform/xpd/console/internal/signin"
+	"github.com/xpd-platform/xpd/console/internal/tokens"
+	"github.com/xpd-platform/xpd/console/internal/uploads"
+	"github.com/xpd-platform/xpd/console/internal/uploadstore"
+	"github.com/xpd-platform/xpd/console/internal/web"
 	"github.com/xpd-platform/xpd/docs"
 	"github.com/xpd-platform/xpd/internal/manual"
 )
 
+// Root is the URL path prefix of the console.
+const Root = web.Root
+
+// Options configures the console. API and Logger are required.
+type Options = web.Options
+
 // New returns the handler for all paths below Root. Like regexp.MustCompile, it panics if an embedded template is
 // invalid.
 func New(o Options) http.Handler {
-	files := NewStaticAssets(staticFiles)
-	c := NewServer(o, ParseTemplates(pageFiles, templateFuncs(files)))
+	files := web.NewStaticAssets(staticFiles)
+	c := web.NewServer(o, web.ParseTemplates(pageFiles, templateFuncs(files)))
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET "+Root+"static/{file}", files.Serve)
 	for _, routes := range featureRoutes() {
@@ -31,30 +54,30 @@ func New(o Options) http.Handler {
 			mux.HandleFunc(method+" "+Root+path, c.Serve(h))
 		}
 	}
-	mux.HandleFunc(Root, c.Serve(func(*Visit) error { return ErrNoPage }))
+	mux.HandleFunc(Root, c.Serve(func(*web.Visit) error { return web.ErrNoPage }))
 	return withSecurityHeaders(mux)
 }
 
 // featureRoutes returns the routes of each feature. A route's key is an HTTP method and a path pattern below Root.
-func featureRoutes() []map[string]Handler {
-	uploaded := NewStore()
-	return []map[string]Handler{
-		{"GET {$}": ServeHome},
-		signInRoutes(),
-		experimentFormRoutes(),
-		lifecycleRoutes(),
-		experimentPageRoutes(),
-		experimentListRoutes(),
-		sampleSizeRoutes(),
-		flagRoutes(),
-		libraryRoutes(uploaded),
-		uploadRoutes(uploaded),
-		customerRoutes(),
-		clusterRoutes(),
-		tokenRoutes(),
-		pipelineRoutes(),
-		recommendationRoutes(),
-		sdkRoutes(),
+func featureRoutes() []map[string]web.Handler {
+	uploaded := uploadstore.NewStore()
+	return []map[string]web.Handler{
+		{"GET {$}": web.ServeHome},
+		signin.Routes(),
+		experimentform.Routes(),
+		lifecycle.Routes(),
+		experimentpage.Routes(),
+		experimentlist.Routes(),
+		samplesize.Routes(),
+		flags.Routes(),
+		library.Routes(uploaded),
+		uploads.Routes(uploaded),
+		customers.Routes(),
+		cluster.Routes(),
+		tokens.Routes(),
+		pipelines.Routes(),
+		recommendations.Routes(),
+		sdks.Routes(),
 	}
 }
 
@@ -62,15 +85,15 @@ func featureRoutes() []map[string]Handler {
 // a browser from / to the console.
 func Beside(api http.Handler, o Options) http.Handler {
 	o.API = api
-	pages, manualPages := New(o), withSecurityHeaders(http.StripPrefix(ManualURL, manual.New(docs.Files)))
+	pages, manualPages := New(o), withSecurityHeaders(http.StripPrefix(web.ManualURL, manual.New(docs.Files)))
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch {
 		case strings.HasPrefix(r.URL.Path, Root):
 			pages.ServeHTTP(w, r)
-		case strings.HasPrefix(r.URL.Path, ManualURL):
+		case strings.HasPrefix(r.URL.Path, web.ManualURL):
 			manualPages.ServeHTTP(w, r)
-		case r.URL.Path+"/" == ManualURL:
-			http.Redirect(w, r, ManualURL, http.StatusSeeOther)
+		case r.URL.Path+"/" == web.ManualURL:
+			http.Redirect(w, r, web.ManualURL, http.StatusSeeOther)
 		case r.URL.Path+"/" == Root, r.URL.Path == "/" && strings.Contains(r.Header.Get("Accept"), "text/html"):
 			http.Redirect(w, r, Root, http.StatusSeeOther)
 		default:

@@ -8,13 +8,15 @@ import (
 	"text/template/parse"
 
 	"golang.org/x/net/html"
+
+	"github.com/xpd-platform/xpd/console/internal/web"
 )
 
 // Enter in a one-line field presses the first button of its form. That button must not choose between actions, or approve a change.
 func TestTemplates_enterDecidesNothing(t *testing.T) {
 	t.Parallel()
 	checked := 0
-	for name, page := range ParseTemplates(pageFiles, templateFuncs(NewStaticAssets(staticFiles))) {
+	for name, page := range web.ParseTemplates(pageFiles, templateFuncs(web.NewStaticAssets(staticFiles))) {
 		if page.Lookup("main") == nil {
 			continue
 		}

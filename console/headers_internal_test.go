@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+
+	"github.com/xpd-platform/xpd/console/internal/tables"
 )
 
 // releasedHeaders lists the header row of each table's download, by template file. Users' scripts and spreadsheets
@@ -82,7 +84,7 @@ func TestTemplates_keepReleasedHeaders(t *testing.T) {
 func downloadHeader(t *testing.T, head string) string {
 	t.Helper()
 	var names []string
-	_, err := Rewrite([]byte("<table>"+head+"<tbody><tr><td></td></tr></tbody></table>"), func(_ *bytes.Buffer, parsed Table) error {
+	_, err := tables.Rewrite([]byte("<table>"+head+"<tbody><tr><td></td></tr></tbody></table>"), func(_ *bytes.Buffer, parsed tables.Table) error {
 		for _, cell := range parsed.Cells()[0] {
 			if cell.Text != "" {
 				names = append(names, cell.Text)

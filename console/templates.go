@@ -5,6 +5,11 @@ import (
 	"html/template"
 	"strings"
 
+	"github.com/xpd-platform/xpd/console/internal/charts"
+	"github.com/xpd-platform/xpd/console/internal/display"
+	"github.com/xpd-platform/xpd/console/internal/experimentlist"
+	"github.com/xpd-platform/xpd/console/internal/forms"
+	"github.com/xpd-platform/xpd/console/internal/web"
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/internal/words"
 )
@@ -16,25 +21,27 @@ var pageFiles embed.FS
 var staticFiles embed.FS
 
 // templateFuncs returns the functions that all templates can call.
-func templateFuncs(files StaticAssets) template.FuncMap {
+func templateFuncs(files web.StaticAssets) template.FuncMap {
 	return template.FuncMap{
 		"static":   files.URL,
 		"styles":   files.Stylesheets,
 		"count":    words.Count[int64],
-		"sentence": Sentence,
-		"unbroken": WithNoBreakSpaces,
-		"state":    StateOf,
+		"sentence": display.Sentence,
+		"unbroken": display.WithNoBreakSpaces,
+		"state":    display.StateOf,
 		"counts":   words.Count[int],
 		"counted":  words.CountNoun[int],
-		"brief":    TruncateText,
+		"brief":    display.TruncateText,
 		"join":     strings.Join,
 		"add":      func(a, b int) int { return a + b },
-		"plot":     func(a Axis, i *Interval) IntervalPlot { return IntervalPlot{Axis: a, Interval: i} },
-		"slots":    func(n int) string { return Percent(float64(n) / experiment.SlotCount) },
-		"harmed":   HarmedGuardrails,
+		"plot": func(a charts.Axis, i *charts.Interval) charts.IntervalPlot {
+			return charts.IntervalPlot{Axis: a, Interval: i}
+		},
+		"slots":  func(n int) string { return display.Percent(float64(n) / experiment.SlotCount) },
+		"harmed": experimentlist.HarmedGuardrails,
 
 		"isLong":    func(v experiment.Value) bool { return v.Abbreviate() != v.Literal() },
-		"fullValue": FormatFlagInput,
-		"wrappable": WithOrdinarySpaces,
+		"fullValue": forms.FormatFlagInput,
+		"wrappable": display.WithOrdinarySpaces,
 	}
 }

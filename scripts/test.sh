@@ -16,7 +16,7 @@ export CGO_ENABLED=0 # as make build does, so that both share the compiled packa
 # These packages start no goroutine (internal/archtest checks that), so the race detector would only slow them down.
 readonly pure='experiment(/flags|/internal/.*)?|failover(/explain|/failovertest)?|notify|pgcluster|pipeline|recommend|stats(/.*)?|tuning(/activity|/checks|/queries)?|report/(content|internal/analysis|internal/power)|simulation/(oracle|world)|internal/(words|sheet)'
 # These packages have long tests that mostly send one request at a time. CI has no time to repeat them with the race detector.
-readonly long='api|cmd/(xpd|xpd/internal/([a-z]+cmd|command|display|drain|modelcheck)|pgctl(/.*)?)|client/(csvimport|manifest)|console|docs|feed/.*|internal/manual|recommend/.*|report(/.*)?|tabular(/.*)?|tuning/.*'
+readonly long='api|cmd/(xpd|xpd/internal/([a-z]+cmd|command|display|drain|modelcheck)|pgctl(/.*)?)|client/(csvimport|manifest)|console(/internal/(changeview|cluster|display|experimentform|forms|inventory|tables))?|docs|feed/.*|internal/manual|recommend/.*|report(/.*)?|tabular(/.*)?|tuning/.*'
 # These packages check the repository with other programs, and have nothing for the race detector either.
 readonly checks='internal/(archtest|mutants|testreport)|terraform|packaging|sdk'
 # These packages need Ansible or the released versions.

@@ -1,0 +1,14 @@
+package customers
+
+import "github.com/xpd-platform/xpd/console/internal/web"
+
+// Routes returns the routes for the user lookup, testers and excluded users.
+func Routes() map[string]web.Handler {
+	return map[string]web.Handler{
+		"GET customers":                  serveCustomer,
+		"GET excluded":                   serveExcludedUnits,
+		"POST excluded":                  serveExcludedUnits,
+		"GET experiments/{key}/testers":  serveTesters,
+		"POST experiments/{key}/testers": serveTesters,
+	}
+}

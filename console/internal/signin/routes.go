@@ -1,0 +1,14 @@
+package signin
+
+import "github.com/xpd-platform/xpd/console/internal/web"
+
+// Routes returns the routes that sign users in and out.
+func Routes() map[string]web.Handler {
+	return map[string]web.Handler{
+		"GET sign-in":               serveSignIn,
+		"POST sign-in":              signIn,
+		"GET sign-in/oidc":          beginOIDC,
+		"GET sign-in/oidc/callback": finishOIDC,
+		"POST sign-out":             signOut,
+	}
+}

@@ -1,0 +1,17 @@
+package uploads
+
+import (
+	"github.com/xpd-platform/xpd/console/internal/uploadstore"
+	"github.com/xpd-platform/xpd/console/internal/web"
+)
+
+// Routes returns the routes for uploads of data and definitions. The store files keeps the data files.
+func Routes(files *uploadstore.Store) map[string]web.Handler {
+	return map[string]web.Handler{
+		"GET upload":              uploadstore.WithStore(files, serveUpload),
+		"POST upload":             uploadstore.WithUpload(uploadstore.WithStore(files, serveUpload)),
+		"GET upload/rejects":      uploadstore.WithStore(files, serveRejects),
+		"GET upload/definitions":  uploadDefinitions,
+		"POST upload/definitions": uploadstore.WithUpload(uploadDefinitions),
+	}
+}

@@ -1,0 +1,62 @@
+package web
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/xpd-platform/xpd/console/internal/display"
+	"github.com/xpd-platform/xpd/report/content"
+)
+
+// MissingEvents holds the warnings about removed events that a page's result needs, and about its bias. A file is read without its page, so
+// every download of the page repeats the warnings.
+type MissingEvents []string
+
+// FindMissingInReport returns the warnings that a download of r must repeat.
+func FindMissingInReport(r content.Report) MissingEvents {
+	warnings := r.Missing.Warnings()
+	if r.SRM.Mismatch || strings.HasPrefix(r.Answer, "Unreliable result: ") {
+		bias, _, _ := strings.Cut(r.Answer, ". ")
+		warnings = append(warnings, bias+".")
+	}
+	if warning := r.Breakdown.Warning(); warning != "" {
+		warnings = append(warnings, warning)
+	}
+	return warnings
+}
+
+// missingMonthsPattern matches the text of content.MissingMonths.Describe. A series also has other problems, such as an unknown event type.
+var missingMonthsPattern = regexp.MustCompile(`events of \d{4}-\d{2}`)
+
+// FindMissingInSeries returns the warnings that a download of s must repeat.
+func FindMissingInSeries(s content.Series) (warnings MissingEvents) {
+	for _, problem := range s.Problems {
+		if missingMonthsPattern.MatchString(problem) {
+			warnings = append(warnings, display.Sentence(problem))
+		}
+	}
+	return warnings
+}
+
+// addWarningColumn returns a table, whose first row is its header, with the warnings in a last column. Unlike an extra row, a column
+// survives sorting and filtering, and cannot be mistaken for data. Without warnings, the table is unchanged.
+func addWarningColumn[Cell any](rows [][]Cell, warnings MissingEvents, newCell func(text string) Cell) [][]Cell {
+	if len(warnings) == 0 {
+		return rows
+	}
+	return addColumn(rows, newCell("Warning"), newCell(strings.Join(warnings, " ")))
+}
+
+// addColumn returns a table, whose first row is its header, with a last column that has the same value in each row.
+func addColumn[Cell any](rows [][]Cell, header, value Cell) [][]Cell {
+	if len(rows) == 0 {
+		return rows
+	}
+	out := [][]Cell{append(slices.Clone(rows[0]), header)}
+	for _, row := range rows[1:] {
+		padding := make([]Cell, max(0, len(rows[0])-len(row)))
+		out = append(out, slices.Concat(row, padding, []Cell{value}))
+	}
+	return out
+}
