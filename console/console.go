@@ -7,6 +7,9 @@
 // Pages and charts are rendered on the server and work without JavaScript. A single script loads slow page parts and
 // periodically refreshes the parts that show the current state. Nothing is loaded from another host, and user input is always escaped.
 //
+// This package only assembles the routes and embeds the templates and static files. Each feature is a package below
+// console/internal, and docs/internals/architecture.md lists the packages.
+//
 // The package's names are for xpd's own use and may change. See docs/reference/compatibility.md.
 package console
 

@@ -1,3 +1,5 @@
+// Package changeview formats changes of definitions for previews and histories: the old and new values, and the impact
+// on feature flags.
 package changeview
 
 import (

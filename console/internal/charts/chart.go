@@ -1,3 +1,5 @@
+// Package charts computes the geometry of the console's SVG graphics: line charts, daily trends and plots of confidence
+// intervals. The templates draw the graphics.
 package charts
 
 import (

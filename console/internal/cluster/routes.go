@@ -1,3 +1,5 @@
+// Package cluster serves the pages for DBAs: the cluster's status, the reachability of nodes, switchovers and current
+// bottlenecks.
 package cluster
 
 import "github.com/xpd-platform/xpd/console/internal/web"

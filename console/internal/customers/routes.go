@@ -1,3 +1,5 @@
+// Package customers serves the pages about single users of the application: the user lookup, an experiment's testers,
+// and excluded users.
 package customers
 
 import "github.com/xpd-platform/xpd/console/internal/web"

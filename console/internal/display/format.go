@@ -1,3 +1,4 @@
+// Package display formats numbers, dates, messages and status labels for the console's pages.
 package display
 
 import (

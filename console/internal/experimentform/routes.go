@@ -1,3 +1,5 @@
+// Package experimentform serves the form that creates and edits an experiment. It converts between the form's input and
+// a definition, and previews each change before saving it.
 package experimentform
 
 import "github.com/xpd-platform/xpd/console/internal/web"

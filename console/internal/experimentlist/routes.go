@@ -1,3 +1,5 @@
+// Package experimentlist serves the list of experiments with a summary of each result, and the outcomes of last year's
+// experiments.
 package experimentlist
 
 import "github.com/xpd-platform/xpd/console/internal/web"

@@ -1,3 +1,5 @@
+// Package experimentpage serves the page of one experiment with its tabs, notes and share links. It also serves the
+// results of holdouts and the time series, which use the same parts.
 package experimentpage
 
 import "github.com/xpd-platform/xpd/console/internal/web"

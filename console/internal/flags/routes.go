@@ -1,3 +1,4 @@
+// Package flags serves the pages that list and edit feature flags, and the page that reviews change requests.
 package flags
 
 import (

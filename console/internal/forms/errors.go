@@ -1,3 +1,5 @@
+// Package forms has the parts that the console's forms share: inputs with their errors, the parsing and formatting of
+// typed values, suggestions, and the editor for targeting rules.
 package forms
 
 import (

@@ -1,3 +1,5 @@
+// Package inventory loads the existing definitions that a form refers to. It also finds the experiments that depend on
+// a definition, and allocates free traffic slots.
 package inventory
 
 import (

@@ -1,3 +1,5 @@
+// Package launch describes what an experiment does once it is live: its traffic, its metrics, its analysis method and
+// its feature flags. Previews, approvals and the experiment's page show this description.
 package launch
 
 import (

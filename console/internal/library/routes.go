@@ -1,3 +1,4 @@
+// Package library serves the pages for the definitions that experiments share: shared metrics, domains and segments.
 package library
 
 import (

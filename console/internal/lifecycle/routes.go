@@ -1,3 +1,5 @@
+// Package lifecycle serves the pages that start, pause, ship and stop an experiment, and the forms for its approvals
+// and conclusions.
 package lifecycle
 
 import "github.com/xpd-platform/xpd/console/internal/web"

@@ -1,3 +1,5 @@
+// Package metricform has the inputs for one metric, which both the experiment form and the form for a shared metric
+// use.
 package metricform
 
 import (

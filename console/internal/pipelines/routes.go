@@ -1,3 +1,5 @@
+// Package pipelines serves the pages about data that enters or leaves xpd in the background: feeds, SQL tracking and
+// sinks.
 package pipelines
 
 import "github.com/xpd-platform/xpd/console/internal/web"

@@ -1,3 +1,4 @@
+// Package recommendations serves the pages that manage recommendation models.
 package recommendations
 
 import (

@@ -1,3 +1,5 @@
+// Package results converts a report to the tables, plots and health checks that a page shows, and to the cells of a
+// download.
 package results
 
 import (

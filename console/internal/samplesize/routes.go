@@ -1,3 +1,4 @@
+// Package samplesize serves the sample size calculator.
 package samplesize
 
 import "github.com/xpd-platform/xpd/console/internal/web"

@@ -1,3 +1,4 @@
+// Package sdks serves the SDK set-up page with its example code, and the page of SDK leases.
 package sdks
 
 import "github.com/xpd-platform/xpd/console/internal/web"

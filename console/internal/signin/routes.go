@@ -1,3 +1,5 @@
+// Package signin signs users in to the console, with a token or with OpenID Connect, and signs them out. Package web
+// checks the session of each request.
 package signin
 
 import "github.com/xpd-platform/xpd/console/internal/web"

@@ -1,3 +1,5 @@
+// Package tables adds sorting, pagination and download links to the tables of a rendered page, and writes tables as CSV
+// and Excel files.
 package tables
 
 import (

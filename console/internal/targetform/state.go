@@ -1,3 +1,5 @@
+// Package targetform has the parts that the pages of flags, segments, domains and shared metrics share: saving after a
+// preview, the version history, and restoring an earlier version.
 package targetform
 
 import (

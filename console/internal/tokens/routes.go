@@ -1,3 +1,4 @@
+// Package tokens serves the pages on which admins manage tokens and console users.
 package tokens
 
 import "github.com/xpd-platform/xpd/console/internal/web"

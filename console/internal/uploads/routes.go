@@ -1,3 +1,4 @@
+// Package uploads serves the pages that import a file of events or assignments, and that apply a file of definitions.
 package uploads
 
 import (

@@ -1,3 +1,4 @@
+// Package uploadstore keeps uploaded files on this node between their preview and their confirmation.
 package uploadstore
 
 import (

@@ -1,3 +1,9 @@
+// Package web is the core that all console pages share. A Server authenticates each request and passes it to a Handler
+// as a Visit, which calls the API as the viewer and renders a template in the common layout. The package also has the
+// sessions, the navigation, downloads, the confirmation of previews, and the polling for slow results.
+//
+// The package imports no feature. Templates reach fields and methods by reflection, so the compiler does not notice if
+// a rename breaks a page.
 package web
 
 import (
