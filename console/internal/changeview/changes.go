@@ -38,12 +38,15 @@ func formatChange(c experiment.Change) (from, to string) {
 	if c.Field == "default" && c.Effect == experiment.EffectUnits { // a flag's default value
 		return FormatJSONValue(forms.EncodeBoolean(before)), FormatJSONValue(forms.EncodeBoolean(after))
 	}
-	if before == true && after == nil || before == nil && after == true { // The API omits a setting that is false.
+	turnsOff := before == true && after == nil
+	turnsOn := before == nil && after == true
+	if turnsOff || turnsOn { // The API omits a setting that is false.
 		before, after = before == true, after == true
 	}
 	a, isList := before.([]any)
 	b, alsoList := after.([]any)
-	if isList && alsoList && c.Field != "treatments" && c.Field != "tags" { // treatments can change their order, and tags are short
+	showsWholeList := c.Field == "treatments" || c.Field == "tags" // treatments can change their order, and tags are short
+	if isList && alsoList && !showsWholeList {
 		before, after = subtractList(a, b), subtractList(b, a)
 	}
 	return FormatJSONValue(before), FormatJSONValue(after)

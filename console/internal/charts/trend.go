@@ -69,7 +69,8 @@ func (t Trend) ToChart() (Chart, bool) {
 			text = display.DateText(t.Dates[i]) + ": " + estimate + ", " + bounds
 		}
 		c.Points = append(c.Points, chartPoint{RoundPixel(float64(i) * width), RoundPixel(width), text})
-		if i == 0 || i == days-1 || i == days/2 && days > 2 {
+		isMiddle := i == days/2 && days > 2
+		if i == 0 || i == days-1 || isMiddle {
 			c.Dates = append(c.Dates, display.DateText(t.Dates[i]))
 		}
 	}

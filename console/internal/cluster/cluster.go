@@ -160,10 +160,11 @@ func clusterSummary(c client.Cluster) string {
 
 func newNodeRow(c client.Cluster, n failover.NodeStatus) nodeRow {
 	row := nodeRow{NodeStatus: n, Role: string(n.Role), Health: display.Label{Class: "ok", Sign: "✓", Text: n.State}, Seen: "never", Behind: display.Undefined, Waits: display.Undefined}
+	isBeingPromoted := c.Op != nil && n.ID == c.Op.To
 	switch {
 	case n.State == failover.StateWitness:
 		row.Role = "witness"
-	case n.Role == pgcluster.RolePrimary && n.ID != c.Primary && (c.Op == nil || n.ID != c.Op.To):
+	case n.Role == pgcluster.RolePrimary && n.ID != c.Primary && !isBeingPromoted:
 		row.Role = "former primary"
 	case c.Site.IsStandby() && n.ID == c.Site.Relay:
 		row.Role = "relay"
@@ -276,7 +277,8 @@ func startSwitchover(v *web.Visit) error {
 	}
 	_, err := v.API.Switchover(ctx, to, v.Request.PostFormValue("reason"))
 	p, isProblem := web.AsProblem(err)
-	rejected := isProblem && p.Status/100 == 4 && p.Status != http.StatusForbidden && p.Status != http.StatusUnauthorized
+	isDenied := isProblem && (p.Status == http.StatusForbidden || p.Status == http.StatusUnauthorized)
+	rejected := isProblem && p.Status/100 == 4 && !isDenied
 	switch {
 	case err == nil:
 		return v.Redirect(web.Root + "cluster?done=switchover")

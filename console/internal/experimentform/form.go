@@ -217,7 +217,8 @@ func (p *formPage) saveOrPreview(ctx context.Context, v *web.Visit, s inventory.
 		return "", err
 	}
 	reruns := button == "rerun" && p.Ran()
-	pressedSave := !p.HasErrors() && (button == "save" && p.Bias == "" || button == "insist" || reruns)
+	savesWithoutBias := button == "save" && p.Bias == ""
+	pressedSave := !p.HasErrors() && (savesWithoutBias || button == "insist" || reruns)
 	if !v.ConfirmPreview(pressedSave, def.WithNewest(p.shared), layer, p.Preview.Impact) {
 		return "", nil
 	}

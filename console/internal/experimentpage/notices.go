@@ -25,7 +25,9 @@ type newerMetric struct{ Key, Title, Here, Now string }
 
 func newDefinitionNotices(ctx context.Context, v *web.Visit, e client.Experiment, flags launch.ExperimentFlags) (definitionNotices, error) {
 	now := v.Server.Now()
-	part := definitionNotices{Ended: e.State.Live() && e.End != nil && !e.End.After(now), Waiting: e.State.Live() && e.Start != nil && e.Start.After(now)}
+	isPastEnd := e.End != nil && !e.End.After(now)
+	isBeforeStart := e.Start != nil && e.Start.After(now)
+	part := definitionNotices{Ended: e.State.Live() && isPastEnd, Waiting: e.State.Live() && isBeforeStart}
 	part.Flags = flags
 	if e.State == experiment.StateArchived || !slices.ContainsFunc(e.Metrics, func(m experiment.Metric) bool { return m.Shared }) {
 		return part, nil

@@ -12,7 +12,8 @@ import (
 
 // isHeldBack reports whether the experiment is switched off or paused.
 func isHeldBack(e client.Experiment) bool {
-	return e.SwitchedOff && e.State != experiment.StateArchived || e.State == experiment.StatePaused
+	isSwitchedOff := e.SwitchedOff && e.State != experiment.StateArchived
+	return isSwitchedOff || e.State == experiment.StatePaused
 }
 
 // HeldBy returns the version that switched the experiment off or, without a kill switch, paused it. It returns nil otherwise.

@@ -140,7 +140,11 @@ func AsFixableProblem(err error) (*client.Problem, bool) {
 	if ok && p.Type == client.ProblemLeased {
 		return p, true
 	}
-	return p, ok && !web.IsChangeRequest(err) && p.Status < http.StatusInternalServerError && p.Status != http.StatusForbidden && p.Status != http.StatusUnauthorized
+	if !ok || web.IsChangeRequest(err) {
+		return p, false
+	}
+	isDenied := p.Status == http.StatusForbidden || p.Status == http.StatusUnauthorized
+	return p, p.Status < http.StatusInternalServerError && !isDenied
 }
 
 // KeepIfUnchanged returns stored if typed differs from it only by a form's whitespace normalization, so that the

@@ -45,7 +45,9 @@ func (c Choices) ExtendRule(v *web.Visit, errs *Errors, ruleField string) string
 		join = rulebuilder.Or
 	}
 	pressed := v.Posted("do") == addConditionButton+ruleField
-	if typed.Attribute != "" || typed.Value != "" || pressed && typed.Segment == "" {
+	hasTypedCondition := typed.Attribute != "" || typed.Value != ""
+	pressedWithoutSegment := pressed && typed.Segment == ""
+	if hasTypedCondition || pressedWithoutSegment {
 		text, err := typed.Build(AttributeType(c.received, typed.Attribute))
 		if err != nil {
 			field, reason := "value", err.Error()

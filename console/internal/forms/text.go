@@ -145,7 +145,9 @@ func ValueText(v experiment.Value) string {
 		return v.Literal()
 	}
 	s, isText := v.Any().(string)
-	if isText && s != "" && !jsonAttempt.MatchString(s) && ValueFrom(s).Equal(v) && s == strings.TrimSpace(s) && !strings.Contains(s, "\n") && !isAmbiguousNumber(s) {
+	isTrimmedLine := s != "" && s == strings.TrimSpace(s) && !strings.Contains(s, "\n")
+	resemblesOtherType := jsonAttempt.MatchString(s) || isAmbiguousNumber(s)
+	if isText && isTrimmedLine && !resemblesOtherType && ValueFrom(s).Equal(v) {
 		return s
 	}
 	text, err := json.Marshal(v)
@@ -211,7 +213,9 @@ func SlotsOf(percent float64) int { return int(math.Round(100 * percent)) }
 func (p Problems) ParseSignificanceLevel(text string) float64 {
 	const field = "significance_level"
 	level := p.ParseNumber(field, text) / 100
-	if p[field] == "" && text != "" && (level == 0 || experiment.ValidateSignificanceLevel(level) != nil) {
+	isNumber := text != "" && p[field] == ""
+	isInRange := level != 0 && experiment.ValidateSignificanceLevel(level) == nil
+	if isNumber && !isInRange {
 		p[field] = "Enter a percentage from 0.1 to 20, such as 10 for 90 % confidence intervals."
 	}
 	return level
@@ -238,7 +242,9 @@ func (p Problems) ParseFilter(field, text string) *experiment.Conditions {
 	for line := range strings.Lines(text) {
 		_, written, _ := CutValue(line)
 		v := ValueFrom(written)
-		if number, isFloat := v.Any().(float64); isFloat && p[field] == "" && written != property.Format(number) && written != ValueText(v) {
+		number, isFloat := v.Any().(float64)
+		printsDifferently := isFloat && written != property.Format(number) && written != ValueText(v)
+		if printsDifferently && p[field] == "" {
 			p[field] = fmt.Sprintf("%s is ambiguous. Enter %q for the text, or %s for the number.", written, written, cells.Disambiguate(property.Format(number)))
 		}
 	}

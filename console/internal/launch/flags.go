@@ -20,7 +20,8 @@ func FetchExperimentFlags(ctx context.Context, api *client.Client, e client.Expe
 	list, err := api.Flags().List(ctx, experiment.DefaultStaleDays)
 	return slices.DeleteFunc(list.Flags, func(f experiment.FlagStatus) bool {
 		_, hasRule := f.ShippedRule(e.Key)
-		return f.Version == 0 || !hasRule && !slices.Contains(f.Experiments, e.Key)
+		isLinked := hasRule || slices.Contains(f.Experiments, e.Key)
+		return f.Version == 0 || !isLinked
 	}), err
 }
 

@@ -124,8 +124,10 @@ func (p RightsPart) PastReviews() (past []PastReview) {
 // without approval, because its page says whom to ask.
 func (p RightsPart) Allows(step client.Step) bool {
 	// The only approver of a draft may not also start it.
-	lacksApproval := p.Review.Waits || step == client.Start && p.Mine && len(p.Agreed) == 1
-	servesTreatments := step == client.Start || step == client.Resume || step == client.SwitchOn && p.started
+	startsOnOwnApproval := step == client.Start && p.Mine && len(p.Agreed) == 1
+	lacksApproval := p.Review.Waits || startsOnOwnApproval
+	switchesRunOn := step == client.SwitchOn && p.started
+	servesTreatments := step == client.Start || step == client.Resume || switchesRunOn
 	return p.MayChange && (!lacksApproval || !servesTreatments)
 }
 

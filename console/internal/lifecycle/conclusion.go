@@ -31,7 +31,8 @@ func LoadConclusion(ctx context.Context, api *client.Client, e client.Experiment
 		return ConclusionPart{}, nil
 	}
 	p := ConclusionPart{Run: cmp.Or(run, e.Run.No)}
-	if ended := p.Run < e.Run.No || p.Run == e.Run.No && e.Run.StoppedAt != nil; !ended {
+	isStoppedLatestRun := p.Run == e.Run.No && e.Run.StoppedAt != nil
+	if ended := p.Run < e.Run.No || isStoppedLatestRun; !ended {
 		return p, nil
 	}
 	p.MayWrite = mayChange

@@ -217,7 +217,10 @@ func (p *stepPage) addDryRun(ctx context.Context, v *web.Visit) error {
 	dryRun, err := v.API.MoveExperiment(experiment.WithNote(ctx, experiment.Note{DryRun: true, Impact: &impact}), p.Key, p.Step, p.Version)
 	p.Warnings = append(p.archiveWarnings(), dependentWarnings(dryRun.Warnings)...)
 	// A user who may change the experiment can still lack the right to change one of its flags.
-	if refusal, ok := web.AsProblem(err); ok && refusal.Status < http.StatusInternalServerError && (refusal.Status != http.StatusForbidden || v.MayChange(p.Owner)) {
+	refusal, isProblem := web.AsProblem(err)
+	isRefused := isProblem && refusal.Status < http.StatusInternalServerError
+	lacksRole := isProblem && refusal.Status == http.StatusForbidden && !v.MayChange(p.Owner)
+	if isRefused && !lacksRole {
 		p.Problem = cmp.Or(p.Problem, display.Sentence(refusal.Detail))
 		return nil
 	}

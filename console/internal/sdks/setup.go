@@ -87,7 +87,9 @@ func (p *setupPage) loadExperiments(ctx context.Context, api *client.Client, key
 		if e.Key == key {
 			p.Experiment = &e
 		}
-		if e.Key == key || (e.State == experiment.StateDraft || e.State.Live()) && len(p.Experiments) < forms.MaxOptions {
+		isActive := e.State == experiment.StateDraft || e.State.Live()
+		isOffered := isActive && len(p.Experiments) < forms.MaxOptions
+		if e.Key == key || isOffered {
 			p.Experiments = append(p.Experiments, forms.Option{Key: e.Key, Text: e.Title()})
 		}
 	}

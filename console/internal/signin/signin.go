@@ -72,7 +72,11 @@ func signOut(v *web.Visit) error {
 // safeRedirectTarget returns next if it is a path within the console, and Root otherwise. This prevents open redirects.
 func safeRedirectTarget(next string) string {
 	u, err := url.Parse(next)
-	if err != nil || !strings.HasPrefix(next, web.Root) || strings.Contains(next, `\`) || path.Clean(u.Path) != strings.TrimSuffix(u.Path, "/") {
+	if err != nil {
+		return web.Root
+	}
+	isClean := !strings.Contains(next, `\`) && path.Clean(u.Path) == strings.TrimSuffix(u.Path, "/")
+	if !isClean || !strings.HasPrefix(next, web.Root) {
 		return web.Root
 	}
 	return u.RequestURI() // drops the fragment, in which http.Redirect would also resolve dots

@@ -101,7 +101,8 @@ func (v *Visit) navigation() navigation {
 		}
 		isCurrent := slices.ContainsFunc(s.Pages, func(p navPage) bool { return p.Path == current.Path })
 		out.Sections = append(out.Sections, display.Link{Path: pages[0].Path, Name: s.Name, Current: isCurrent})
-		if isCurrent && len(pages) > 1 && (path == current.Path || path == "overview") {
+		isListedPage := path == current.Path || path == "overview"
+		if isCurrent && isListedPage && len(pages) > 1 {
 			out.Pages = pages
 		}
 	}

@@ -14,7 +14,8 @@ func ReaderRoles() []access.Role { return []access.Role{access.RoleExperimenter,
 
 // May reports whether the viewer has any of the given roles, or access control is off.
 func (v *Visit) May(roles ...access.Role) bool {
-	return v.Server.Tokens == nil && v.SSOUser == "" || access.Has(v.Roles, roles...)
+	isAccessControlOff := v.Server.Tokens == nil && v.SSOUser == ""
+	return isAccessControlOff || access.Has(v.Roles, roles...)
 }
 
 // MayChange reports whether the viewer may change the experiments of an owner.
@@ -38,7 +39,8 @@ func checkFormAccess(v *Visit) error {
 		return slices.ContainsFunc(suffixes, func(s string) bool { return strings.HasSuffix(v.Request.Pattern, s) })
 	}
 	editsExisting := routeEndsWith("experiments/{key}/edit", "experiments/{key}/steps/{step}", "experiments/{key}/links")
-	if v.May(access.RoleExperimenter) || !editsExisting && !routeEndsWith("/new-experiment", "experiments/{key}/copy") {
+	isExperimentForm := editsExisting || routeEndsWith("/new-experiment", "experiments/{key}/copy")
+	if v.May(access.RoleExperimenter) || !isExperimentForm {
 		return nil
 	}
 	if !v.May(access.RoleOwner) {

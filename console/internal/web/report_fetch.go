@@ -31,7 +31,8 @@ func (v *Visit) FetchResult(query ResultQuery) (Pending, error) {
 		return err
 	})
 	v.NoteAge(age, began)
-	if v.age.isStored || age.isRecomputable() && v.Request.URL.Query().Has(recomputeParam) {
+	asksToRecompute := age.isRecomputable() && v.Request.URL.Query().Has(recomputeParam)
+	if v.age.isStored || asksToRecompute {
 		out.ComputedAt, out.OutdatedAt, out.ResultID = &age.Watermark, age.NewerDataAt, resultID(age.Watermark)
 	}
 	return out, err

@@ -32,7 +32,8 @@ func (a ResultAge) isRecomputable() bool { return !a.Watermark.IsZero() && !a.is
 // AddFileNotes returns a table for a download with the columns that replace the notices of its page. The table of a report always has
 // the column with the age, and other tables only if the result is stored.
 func AddFileNotes[Cell any](v *Visit, file string, rows [][]Cell, newCell func(text string) Cell) [][]Cell {
-	if v.age.isStored || IsResultFile(file) && !v.age.Watermark.IsZero() {
+	isDatedReport := IsResultFile(file) && !v.age.Watermark.IsZero()
+	if v.age.isStored || isDatedReport {
 		rows = addColumn(rows, newCell("Data as of"), newCell(v.age.Watermark.In(v.Zone).Format(time.RFC3339)))
 	}
 	warnings := v.Missing

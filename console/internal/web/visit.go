@@ -120,7 +120,9 @@ func maxBodyBytes(v *Visit) int64 {
 // makes the browser request the page again from this site.
 func reloadIfCrossSite(v *Visit) bool {
 	q := v.Request.URL.Query()
-	if v.Request.Method != http.MethodGet || v.Request.URL.Path == Root+"shared" || v.Request.Header.Get("Sec-Fetch-Site") != "cross-site" || q.Has("followed") {
+	isCrossSiteGet := v.Request.Method == http.MethodGet && v.Request.Header.Get("Sec-Fetch-Site") == "cross-site"
+	isShareLink := v.Request.URL.Path == Root+"shared"
+	if !isCrossSiteGet || isShareLink || q.Has("followed") {
 		return false
 	}
 	q.Set("followed", "1")
@@ -157,7 +159,8 @@ func authenticate(v *Visit) (err error) {
 		v.Zone = loadZone(v.Request.PostFormValue("form_zone"), v.Zone) // Another tab may have changed the cookie since the form was shown.
 	}
 	v.CSRFToken = v.ensureCSRFToken()
-	if needsToken && v.Token == "" && !isSignIn && !slices.Contains([]string{Root + "sign-out", Root + "shared"}, v.Request.URL.Path) {
+	isPublic := isSignIn || slices.Contains([]string{Root + "sign-out", Root + "shared"}, v.Request.URL.Path)
+	if needsToken && v.Token == "" && !isPublic {
 		return nil
 	}
 	v.API, err = v.Server.APIClient(v.Request, v.Token)
@@ -165,7 +168,10 @@ func authenticate(v *Visit) (err error) {
 }
 
 // hasSession reports whether the viewer has a session, and can therefore sign out.
-func (v *Visit) hasSession() bool { return v.Token != "" || v.Server.OIDC != nil && v.SSOUser != "" }
+func (v *Visit) hasSession() bool {
+	isOIDCUser := v.Server.OIDC != nil && v.SSOUser != ""
+	return v.Token != "" || isOIDCUser
+}
 
 // mayReload reports whether the browser can repeat the request without side effects.
 func (v *Visit) mayReload() bool {
