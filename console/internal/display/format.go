@@ -154,7 +154,7 @@ func DayAndTime(t time.Time, zone *time.Location) string {
 	return t.In(zone).Format(DayLayout + ", 15:04")
 }
 
-// SentenceCase capitalizes s as sentence does, without a final period.
+// SentenceCase capitalizes s as Sentence does, without a final period.
 func SentenceCase(s string) string { return strings.TrimSuffix(Sentence(s), ".") }
 
 // FieldName converts the path of an experiment's field to a readable name.

@@ -8,7 +8,7 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 )
 
-// Routes returns the routes for shared metrics, domains and segments. The store files keeps uploaded ID lists.
+// Routes returns the routes for shared metrics, domains and segments. Uploaded ID lists are kept in files.
 func Routes(files *uploadstore.Store) map[string]web.Handler {
 	return map[string]web.Handler{
 		"GET metrics":                 listSharedMetrics,

@@ -6,7 +6,7 @@ import (
 	"github.com/xpd-platform/xpd/console/internal/web"
 )
 
-// Routes returns the routes for uploads of data and definitions. The store files keeps the data files.
+// Routes returns the routes for uploads of data and definitions. Uploaded data is kept in files.
 func Routes(files *uploadstore.Store) map[string]web.Handler {
 	return map[string]web.Handler{
 		"GET upload":              uploadstore.WithStore(files, serveUpload),

@@ -105,7 +105,7 @@ func (s *Store) remove(f *File) {
 	_ = os.RemoveAll(f.dir) // the system also clears temporary files
 }
 
-// WithStore returns a handler that calls h with the store files.
+// WithStore returns a handler that passes files to h.
 func WithStore(files *Store, h func(*web.Visit, *Store) error) web.Handler {
 	return func(v *web.Visit) error { return h(v, files) }
 }

@@ -73,7 +73,7 @@ func (v *Visit) WantsDifferences() bool {
 	return v.Request.URL.Query().Get(DifferenceParam) == "absolute"
 }
 
-// WantsDifferences is WantsDifferences for templates.
+// WantsDifferences is Visit.WantsDifferences for templates.
 func (f frame) WantsDifferences() bool { return f.visit.WantsDifferences() }
 
 func (f frame) formatTime(t time.Time) string { return f.At(t).Text }
