@@ -12,11 +12,9 @@ const (
 	// timeout only ends a test that has failed, so it allows for a very busy machine.
 	timeout = 5 * time.Minute
 
-	// A pause is pauseFactor times as long as the check before it, within these limits. A check that starts a program thus leaves the CPU
-	// to the servers.
-	minPause    = 10 * time.Millisecond
-	maxPause    = 200 * time.Millisecond
-	pauseFactor = 4
+	// A pause is as long as the check before it, within these limits. A check that starts a program thus leaves CPU time to the servers.
+	minPause = 20 * time.Millisecond
+	maxPause = 100 * time.Millisecond
 )
 
 var errNotYet = errors.New("the condition is still false")
@@ -25,6 +23,12 @@ var errNotYet = errors.New("the condition is still false")
 func Await(tb testing.TB, what string, isDone func() bool) {
 	tb.Helper()
 	AwaitSuccess(tb, what, func(context.Context) error { return errorUnless(isDone()) })
+}
+
+// AwaitContext is like Await, for a check that must end when the wait ends.
+func AwaitContext(tb testing.TB, what string, isDone func(context.Context) bool) {
+	tb.Helper()
+	AwaitSuccess(tb, what, func(ctx context.Context) error { return errorUnless(isDone(ctx)) })
 }
 
 // AwaitSuccess waits until check returns nil, and otherwise ends the test with the last error of check.
@@ -61,7 +65,7 @@ func retry(ctx context.Context, what string, check func(context.Context) error) 
 		select {
 		case <-ctx.Done():
 			return fmt.Errorf("cannot wait any longer for %q: %w: %w", what, context.Cause(ctx), last)
-		case <-time.After(min(max(pauseFactor*time.Since(start), minPause), maxPause)):
+		case <-time.After(min(max(time.Since(start), minPause), maxPause)):
 		}
 	}
 }

@@ -9,8 +9,6 @@ SELECT result, through FROM frozen_result WHERE run_id = $1;
 
 SELECT EXISTS (SELECT FROM pg_class WHERE relname = 'kept_run' AND relnamespace = current_schema()::regnamespace);
 
-SELECT max(through) FROM kept_run WHERE run_id = $1 AND frozen;
-
 SELECT now();
 
 SELECT min(greatest(a.exposed_at, a.assigned_at)) AS earliest FROM (SELECT * FROM (
