@@ -19,6 +19,7 @@ import (
 	"github.com/xpd-platform/xpd/api/apitest"
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/internal/access"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
@@ -48,24 +49,17 @@ func newTestNode(t *testing.T, change ...func(*api.Options)) testNode {
 func newTestNodeWithOrigins(t *testing.T, origins []string, change ...func(*api.Options)) testNode {
 	t.Helper()
 	s := testNode{t: t, pool: apitest.NewDB(t), tokens: filepath.Join(t.TempDir(), "tokens")}
-	check(t, os.WriteFile(s.tokens, fmt.Appendf(nil, "shop assign,ingest,experimenter,page sha256:%x\nweb page sha256:%x\n",
+	testkit.NoError(t, os.WriteFile(s.tokens, fmt.Appendf(nil, "shop assign,ingest,experimenter,page sha256:%x\nweb page sha256:%x\n",
 		sha256.Sum256([]byte(server)), sha256.Sum256([]byte(public))), 0o600))
 	now := time.Now()
 	s.Server = apitest.Serve(t, s.pool, append(change, func(o *api.Options) {
 		tokens, err := access.Open(s.tokens, o.Logger)
-		check(t, err)
+		testkit.NoError(t, err)
 		o.Guard = access.New(access.Options{
 			Tokens: tokens, SigningSecret: secret, Origins: origins, Logger: o.Logger, Registry: o.Registry, Now: func() time.Time { return now },
 		})
 	})...)
 	return s
-}
-
-func check(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }
 
 // sendRequest posts body to path. If body is empty, it sends a GET request.
@@ -92,7 +86,7 @@ func (s testNode) want(token, path, body string, status int, text string) {
 func (s testNode) wantStored(sql, want string) {
 	s.t.Helper()
 	var got string
-	check(s.t, s.pool.QueryRow(s.t.Context(), `SELECT coalesce(string_agg(r::text, ' '), '') FROM (`+sql+`) r`).Scan(&got))
+	testkit.NoError(s.t, s.pool.QueryRow(s.t.Context(), `SELECT coalesce(string_agg(r::text, ' '), '') FROM (`+sql+`) r`).Scan(&got))
 	if got != want {
 		s.t.Errorf("%s = %s, want %s", sql, got, want)
 	}
@@ -170,8 +164,8 @@ func TestEvents_browserCannotClaimAnID(t *testing.T) {
 	// A voided event stays voided, even if a server sends the same ID.
 	s.want(public, "/v1/events", events(event(4, "eve", view)), 200, `"accepted":1`)
 	id, err := experiment.ParseEventID(eventID(4))
-	check(t, err)
-	check(t, s.Store.VoidEvent(t.Context(), id))
+	testkit.NoError(t, err)
+	testkit.NoError(t, s.Store.VoidEvent(t.Context(), id))
 	s.want(server, "/v1/events", events(event(4, "eve", view)), 200, `"duplicate":1`)
 }
 
@@ -214,6 +208,6 @@ func TestLog_omitsUnitIDs(t *testing.T) {
 	})
 	s := newTestNode(t, func(o *api.Options) { o.Logger = slog.New(slog.NewTextHandler(&log, nil)) })
 	_, err := s.pool.Exec(t.Context(), `ALTER TABLE event RENAME TO gone`)
-	check(t, err)
+	testkit.NoError(t, err)
 	s.want(server, "/v1/units/user/ann@shop.example", "", 500, "")
 }

@@ -20,6 +20,7 @@ import (
 	"github.com/xpd-platform/xpd/api/apitest"
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/experiment/wire"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/report"
 )
 
@@ -99,7 +100,7 @@ func newDeliveryCluster(t *testing.T, begin time.Time, options ...func(*api.Opti
 func (c *deliveryCluster) startExperiment(node apitest.Server) {
 	ctx, phone := c.t.Context(), &experiment.Conditions{"device": experiment.StringValue("phone")}
 	_, err := node.Store.CreateLayer(ctx, experiment.Layer{Key: "shop", UnitType: "user"})
-	check(c.t, err)
+	testkit.NoError(c.t, err)
 	_, err = node.Store.CreateExperiment(ctx, experiment.Definition{
 		Key: "button", Layer: "shop", Slots: []experiment.SlotRange{{From: 0, To: 10_000}},
 		Treatments: []experiment.Treatment{{Key: "blue", Control: true, Weight: 1}, {Key: "green", Weight: 1}},
@@ -110,11 +111,11 @@ func (c *deliveryCluster) startExperiment(node apitest.Server) {
 			{Key: "clicks", Kind: experiment.MetricMean, Event: "click"},
 		},
 	})
-	check(c.t, err)
+	testkit.NoError(c.t, err)
 	_, err = node.Store.MoveExperiment(ctx, "button", experiment.StateRunning, 0)
-	check(c.t, err)
+	testkit.NoError(c.t, err)
 	_, err = c.pool.Exec(ctx, `UPDATE run SET salt = 'the same buckets'`)
-	check(c.t, err)
+	testkit.NoError(c.t, err)
 }
 
 func unitJSON(id string) string { return fmt.Sprintf(`{"type":"user","id":%q}`, id) }
@@ -128,7 +129,7 @@ func (c *deliveryCluster) call(node int, method, path, body string, out any) {
 		c.t.Fatalf("%s %s %s = %d %s", method, path, body, w.Code, w.Body)
 	}
 	if out != nil {
-		check(c.t, json.Unmarshal(w.Body.Bytes(), out))
+		testkit.NoError(c.t, json.Unmarshal(w.Body.Bytes(), out))
 	}
 }
 
@@ -144,7 +145,7 @@ func (c *deliveryCluster) deliver(d delivery) {
 	switch d.kind {
 	case assigned:
 		given, err := json.Marshal(c.buckets[d.id])
-		check(c.t, err)
+		testkit.NoError(c.t, err)
 		post("/v1/decisions", `{"decisions":[{"unit":%s,"at":%q,"treatments":[%s]}]}`, unitJSON(d.id), at, given)
 	case exposed:
 		post("/v1/exposures", `{"unit":%s,"experiments":["button"],"exposed_at":%q,"sent_at":%q}`, unitJSON(d.id), local(d.at), sentAt)
@@ -176,7 +177,7 @@ func (c *deliveryCluster) readResults() map[string]any {
 		results[path] = all
 	}
 	var identified []string
-	check(c.t, c.pool.QueryRow(c.t.Context(), `
+	testkit.NoError(c.t, c.pool.QueryRow(c.t.Context(), `
 SELECT ARRAY(SELECT concat_ws(' ', u.id, e.id, e.occurred_at) FROM unit u LEFT JOIN event e ON e.unit_key = u.key ORDER BY 1)`).Scan(&identified))
 	results["units and their events"] = identified
 	return results

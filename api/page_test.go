@@ -23,6 +23,7 @@ import (
 
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/testkit"
 )
 
 func TestScript_isSmall(t *testing.T) {
@@ -117,7 +118,7 @@ func (s *site) showPage(html string) {
 	s.mu.Lock()
 	s.html = html
 	s.mu.Unlock()
-	check(s.t, chromedp.Do(s.tab, chromedp.Navigate(s.url)))
+	testkit.NoError(s.t, chromedp.Do(s.tab, chromedp.Navigate(s.url)))
 }
 
 // visitAs opens a page as the given user, with additional SDK options, and waits until the SDK is ready.
@@ -128,7 +129,7 @@ func (s *site) visitAs(user string, more map[string]any) {
 	}
 	maps.Copy(o, more)
 	text, err := json.Marshal(o)
-	check(s.t, err)
+	testkit.NoError(s.t, err)
 	s.showPage(fmt.Sprintf(`<script type="application/json" id="xpd">%s</script><div style="height: 300vh"></div><button>Buy</button>
 		<script type="module">
 		import { connect } from "%s/xpd.js";
@@ -142,7 +143,7 @@ func (s *site) visitAs(user string, more map[string]any) {
 func (s *site) evalJS(expression string) string {
 	s.t.Helper()
 	var got string
-	check(s.t, chromedp.Do(s.tab, chromedp.Func(func(ctx context.Context, tab *chromedp.Target) (err error) {
+	testkit.NoError(s.t, chromedp.Do(s.tab, chromedp.Func(func(ctx context.Context, tab *chromedp.Target) (err error) {
 		got, err = chromedp.Evaluate[string](`String(eval(`+jsText(expression)+`))`)(ctx, tab)
 		return err
 	})))
@@ -184,7 +185,7 @@ func (s *site) flushQueue() {
 func (s *site) storedActivity(user string) string {
 	s.t.Helper()
 	h, err := s.Store.UnitHistory(s.t.Context(), experiment.Unit{Type: "user", ID: user})
-	check(s.t, err)
+	testkit.NoError(s.t, err)
 	all := []string{}
 	if len(h.Assignments) > 0 && h.Assignments[0].ExposedAt != nil {
 		all = append(all, "exposed")
@@ -241,7 +242,7 @@ func TestScript_inChromium(t *testing.T) { //nolint:tparallel // the subtests sh
 
 func testDocumentedPage(s *site) {
 	manual, err := os.ReadFile("../docs/sdks/browser.md")
-	check(s.t, err)
+	testkit.NoError(s.t, err)
 	page := regexp.MustCompile(`(?m)^    <button(.*\n)+?\n`).Find(manual)
 	page = bytes.ReplaceAll(page, []byte("http://localhost:8301"), []byte(s.proxies[0].url))
 	s.showPage(strings.Replace(string(page), `{"unit"`, `{"timeout": 45000, "token": "`+s.signToken("u7")+`", "unit"`, 1))
@@ -253,7 +254,7 @@ func testDocumentedPage(s *site) {
 
 func testPreviewLink(s *site) {
 	preview, err := s.Store.PreviewTreatment(s.t.Context(), "checkout_button", "blue", time.Now().AddDate(10, 0, 0))
-	check(s.t, err)
+	testkit.NoError(s.t, err)
 	defer func(plain string) { s.url = plain }(s.url)
 	s.url += "/?xpd_preview=" + preview
 	s.visitAs("colleague", nil)
@@ -273,7 +274,7 @@ func testRequestsOnce(s *site) {
 	s.waitForStored("ann", "exposed")
 
 	_, err := s.Store.StepExperiment(s.t.Context(), "checkout_button", experiment.Step{NewRun: true}, 0)
-	check(s.t, err)
+	testkit.NoError(s.t, err)
 	s.visitAs("ann", map[string]any{"maxAge": 0})
 	s.wantEqual("in a new run", s.storedActivity("ann"), "")
 	s.evalJS(`xpd.expose("checkout_button")`)
@@ -283,7 +284,7 @@ func testRequestsOnce(s *site) {
 
 func testServerResponse(s *site) {
 	var answer map[string]any
-	check(s.t, json.Unmarshal(s.sendRequest(server, "/v1/treatments", `{"unit":{"type":"user","id":"bob"}}`).Body.Bytes(), &answer))
+	testkit.NoError(s.t, json.Unmarshal(s.sendRequest(server, "/v1/treatments", `{"unit":{"type":"user","id":"bob"}}`).Body.Bytes(), &answer))
 	answer["storage"] = nil
 	answer["values"] = map[string]any{"menu": map[string]any{"items": []string{"a"}}}
 	before := s.requestCount()
@@ -302,10 +303,10 @@ func testEmbedAndErase(s *site) {
 	const text = "</script><!--<script>&amp;"
 	visit := func() {
 		var answer client.Answer
-		check(s.t, json.Unmarshal(s.sendRequest(server, "/v1/treatments", `{"unit":{"type":"user","id":"ida"}}`).Body.Bytes(), &answer))
+		testkit.NoError(s.t, json.Unmarshal(s.sendRequest(server, "/v1/treatments", `{"unit":{"type":"user","id":"ida"}}`).Body.Bytes(), &answer))
 		answer.Values["label"] = experiment.StringValue(text)
 		element, err := answer.Embed(s.signToken("ida"), client.Unit{Type: "user", ID: "ida"})
-		check(s.t, err)
+		testkit.NoError(s.t, err)
 		s.showPage(fmt.Sprintf(`%s<script type="module">import { connect } from "%s/xpd.js"; window.xpd = await connect().ready;</script>`, element, s.proxies[0].url))
 		s.waitForJS(`!!window.xpd?.track`, "true")
 		s.evalJS(`xpd.expose("checkout_button")`)
@@ -315,7 +316,7 @@ func testEmbedAndErase(s *site) {
 	s.wantEqual("the page", s.evalJS(`[xpd.treatment("checkout_button"), xpd.value("button", ""), xpd.value("label", "")]`), "green,green,"+text)
 	s.wantEqual("stored data", s.storedActivity("ida"), "exposed")
 	_, err := s.Store.ForgetUnit(s.t.Context(), experiment.Unit{Type: "user", ID: "ida"})
-	check(s.t, err)
+	testkit.NoError(s.t, err)
 	s.waitForValue("stored data after the erasure", "exposed", func() string { visit(); return s.storedActivity("ida") })
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/xpd-platform/xpd/api"
 	"github.com/xpd-platform/xpd/api/apitest"
 	"github.com/xpd-platform/xpd/internal/access"
+	"github.com/xpd-platform/xpd/internal/testkit"
 )
 
 // send makes a request and returns the status and body as one string, and the response headers. The headers argument
@@ -169,7 +170,7 @@ func testBeacons(s testNode) {
 // testCrawlers checks the crawler segment that docs/experiments/targeting.md recommends.
 func testCrawlers(s testNode) {
 	page, err := os.ReadFile("../docs/experiments/targeting.md")
-	check(s.t, err)
+	testkit.NoError(s.t, err)
 	segment := regexp.MustCompile(`segments/crawlers --json '([^']*)'`).FindSubmatch(page)
 	if segment == nil {
 		s.t.Fatal("docs/experiments/targeting.md has no segment of crawlers")

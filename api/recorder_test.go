@@ -11,6 +11,7 @@ import (
 	"github.com/xpd-platform/xpd/api/apitest"
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/testkit"
 )
 
 // The application's clock is an hour ahead of the service's clock.
@@ -64,10 +65,10 @@ func TestRecorder_withAClockThatIsBehind(t *testing.T) {
 	}))
 	defer server.Close()
 	c, err := client.New([]string{server.URL}, nil)
-	check(t, err)
+	testkit.NoError(t, err)
 	ann, began := client.Unit{Type: "user", ID: "ann"}, now()
 	r := client.NewRecorder(c, client.RecorderOptions{})
-	check(t, errors.Join(r.Record(client.Event{Unit: ann, Type: "page_view"}), r.Close(t.Context())))
+	testkit.NoError(t, errors.Join(r.Record(client.Event{Unit: ann, Type: "page_view"}), r.Close(t.Context())))
 	if h, err := c.UnitHistory(t.Context(), ann); err != nil || len(h.Events) != 1 || h.Events[0].OccurredAt.Before(began.Add(-time.Second)) {
 		t.Errorf("UnitHistory() = %+v, %v, want an event after %s", h, err, began)
 	}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/client/local"
+	"github.com/xpd-platform/xpd/internal/testkit"
 )
 
 // revocationTimeout is far longer than a revocation takes, and shorter than the 30 s for which a renewal is retried.
@@ -25,10 +26,10 @@ func TestRevocation_endsEventStreams(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), revocationTimeout)
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, o.URL+"/ofrep/v1/changes", nil)
-	check(t, err)
+	testkit.NoError(t, err)
 	req.Header.Set("X-API-Key", "web")
 	resp, err := http.DefaultClient.Do(req)
-	check(t, err)
+	testkit.NoError(t, err)
 	defer resp.Body.Close()
 	o.revoke("web")
 	if _, err := io.ReadAll(resp.Body); resp.StatusCode != http.StatusOK || err != nil {
@@ -43,16 +44,16 @@ func TestRevocation_endsLeases(t *testing.T) {
 	o.want(200, "ann", "PATCH /v1/experiments/button", `{"slots":[{"from":0,"to":10000}]}`)
 	o.want(200, "ann", "POST /v1/experiments/button/start", "")
 	c, err := client.NewWith([]string{o.URL}, client.Options{Token: "web"})
-	check(t, err)
+	testkit.NoError(t, err)
 	logged := make(logLines, 100)
 	process, err := local.NewWith(t.Context(), c, local.Options{Name: "web-7", Lease: time.Hour, Logger: slog.New(slog.NewTextHandler(logged, nil))})
-	check(t, err)
+	testkit.NoError(t, err)
 	t.Cleanup(func() { _ = process.Close(t.Context()) }) // Close cannot release the lease, so it fails.
 	await(t, "the process holds all layers", func() bool { return len(process.Status().Asking) == 0 })
 
 	o.revoke("web")
 	_, err = process.Treatment(t.Context(), client.Unit{Type: "user", ID: "unsent"}, "button") // renewals now wait for this decision
-	check(t, err)
+	testkit.NoError(t, err)
 	await(t, "the process goes offline", func() bool { return process.Status().Alone })
 	if got, err := process.Treatment(t.Context(), client.Unit{Type: "user", ID: "new"}, "button"); err != nil || got.Reason != local.ReasonLeaseEnded {
 		t.Errorf("a new unit gets %+v, %v, want no treatment", got, err)
@@ -69,10 +70,10 @@ func TestSetToken_revivesAClientWithARevokedToken(t *testing.T) {
 	t.Parallel()
 	o := newTeamNode(t)
 	c, err := client.NewWith([]string{o.URL}, client.Options{Token: "web"})
-	check(t, err)
+	testkit.NoError(t, err)
 	options := local.Options{Folder: t.TempDir(), Logger: slog.New(slog.DiscardHandler)}
 	process, err := local.NewWith(t.Context(), c, options)
-	check(t, err)
+	testkit.NoError(t, err)
 	t.Cleanup(func() { _ = process.Close(t.Context()) }) // the context has ended
 	await(t, "the definitions are cached", func() bool { _, err := os.Stat(filepath.Join(options.Folder, "definitions.json")); return err == nil })
 	o.revoke("web")
@@ -82,17 +83,17 @@ func TestSetToken_revivesAClientWithARevokedToken(t *testing.T) {
 	}
 
 	ann := client.Unit{Type: "user", ID: "ann"}
-	check(t, process.Record(client.Event{Unit: ann, Type: "page_view"}))
+	testkit.NoError(t, process.Record(client.Event{Unit: ann, Type: "page_view"}))
 	if c.SetToken("") == nil || c.SetToken("boss\n") == nil {
 		t.Error("SetToken() accepts a malformed token")
 	}
-	check(t, c.SetToken("web-next"))
+	testkit.NoError(t, c.SetToken("web-next"))
 	await(t, "the process has a new lease", func() bool { s := process.Status(); return s.Leased && !s.Alone })
-	check(t, process.Flush(t.Context()))
+	testkit.NoError(t, process.Flush(t.Context()))
 	o.want(200, "boss", "GET /v1/units/user/ann", "", "page_view")
 
 	remote, err := client.New([]string{"http://xpd.example"}, nil)
-	check(t, err)
+	testkit.NoError(t, err)
 	if _, barred := errors.AsType[*client.BarredError](remote.SetToken("boss")); !barred {
 		t.Error("SetToken() accepts a token for an unencrypted connection")
 	}

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/xpd-platform/xpd/internal/testkit"
 )
 
 // countShipped returns how many of 200 visitors from a country get the shipped treatment of the experiment dearer. It
@@ -89,7 +91,7 @@ func TestShipping_namesWhoIsNewlyIncluded(t *testing.T) {
 				NewlyIncluded []string `json:"newly_included"`
 				Warnings      []string `json:"warnings"`
 			}
-			check(t, json.Unmarshal([]byte(o.want(200, "ann", "POST /v1/experiments/"+key+"/stop"+query, `{"ship":"new"}`)), &got))
+			testkit.NoError(t, json.Unmarshal([]byte(o.want(200, "ann", "POST /v1/experiments/"+key+"/stop"+query, `{"ship":"new"}`)), &got))
 			if len(got.NewlyIncluded) != len(want) || len(got.Warnings) != min(1, len(want)) {
 				t.Fatalf("%s%s: got %+v, want %q", key, query, got, want)
 			}

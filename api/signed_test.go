@@ -14,21 +14,22 @@ import (
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/internal/access"
+	"github.com/xpd-platform/xpd/internal/testkit"
 )
 
 func (s testNode) signingKey() string {
 	s.t.Helper()
 	entries, err := access.ReadFile(s.tokens)
-	check(s.t, err)
+	testkit.NoError(s.t, err)
 	key, err := access.SigningKey(secret, entries[0])
-	check(s.t, err)
+	testkit.NoError(s.t, err)
 	return key
 }
 
 func (s testNode) signToken(user string, more ...client.Unit) string {
 	s.t.Helper()
 	token, err := client.SignUnit(s.signingKey(), time.Now().Add(time.Hour), client.Unit{Type: "user", ID: user}, more...)
-	check(s.t, err)
+	testkit.NoError(s.t, err)
 	return token
 }
 
@@ -39,7 +40,7 @@ func (s testNode) startExperiment(key, unitType string) {
 	s.want(server, "/v1/experiments", fmt.Sprintf(`{"key":%[1]q,"layer":%[1]q,"slots":[{"from":0,"to":10000}],
 		"treatments":[{"key":"green","control":true,"weight":1},{"key":"blue","weight":0}]}`, key), 201, "")
 	_, err := s.Store.MoveExperiment(s.t.Context(), key, experiment.StateRunning, 0)
-	check(s.t, err)
+	testkit.NoError(s.t, err)
 }
 
 func TestSignedPage_isLimitedToItsUnits(t *testing.T) {
@@ -84,14 +85,14 @@ func TestSignedPage_isLimitedToItsUnits(t *testing.T) {
 func TestSignedPage_asDocumented(t *testing.T) {
 	t.Parallel()
 	page, err := os.ReadFile("../docs/operations/signed-user-tokens.md")
-	check(t, err)
+	testkit.NoError(t, err)
 	line := regexp.MustCompile(`(?m)^    .*openssl dgst.*$`).Find(page)
 	s := newTestNode(t)
 	id := "zoë:1 %s&" + strings.Repeat("a", 60) + "@shop.example"
 	sh := exec.CommandContext(t.Context(), "sh", "-ec", string(line))
 	sh.Env = append(os.Environ(), "KEY="+s.signingKey(), "ID="+id)
 	token, err := sh.Output()
-	check(t, err)
+	testkit.NoError(t, err)
 	s.want(strings.TrimSpace(string(token)), "/v1/events", events(event(1, id, view)), 200, `"accepted":1`)
 }
 

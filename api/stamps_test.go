@@ -9,6 +9,7 @@ import (
 
 	"github.com/xpd-platform/xpd/api"
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/testkit"
 )
 
 // newFrozenNode returns a node whose clock stays at noon.
@@ -95,7 +96,7 @@ func TestEvents_fromBeforeAnErasure(t *testing.T) {
 	s := newFrozenNode(t)
 	s.want(public, "/v1/events", events(event(1, "ann", view)), 200, `"accepted":1`)
 	_, err := s.Store.ForgetUnit(t.Context(), experiment.Unit{Type: "user", ID: "ann"})
-	check(t, err)
+	testkit.NoError(t, err)
 	late := []string{
 		stampedTotal(1, 1, "11:59:59"), // This event would replace the browser's anonymized event.
 		stampedTotal(2, 2, "11:59:59"),

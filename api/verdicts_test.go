@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/report/content"
 )
 
@@ -78,7 +79,7 @@ func (o teamNode) awaitVerdict(occasion content.Occasion) {
 	o.t.Helper()
 	for range 600 {
 		var isRecorded bool
-		check(o.t, o.pool.QueryRow(o.t.Context(), `SELECT EXISTS (SELECT FROM run_verdict WHERE occasion = $1) FROM pg_sleep(0.05)`, occasion).Scan(&isRecorded))
+		testkit.NoError(o.t, o.pool.QueryRow(o.t.Context(), `SELECT EXISTS (SELECT FROM run_verdict WHERE occasion = $1) FROM pg_sleep(0.05)`, occasion).Scan(&isRecorded))
 		if isRecorded {
 			return
 		}
@@ -91,15 +92,15 @@ func TestVerdict_doesNotBlockTheDecision(t *testing.T) {
 	const e = " /v1/experiments/mine"
 	o, _ := newWonNode(t)
 	blocker, err := o.pool.Begin(t.Context())
-	check(t, err)
+	testkit.NoError(t, err)
 	defer func() { _ = blocker.Rollback(t.Context()) }()
 	_, err = blocker.Exec(t.Context(), `LOCK TABLE event`)
-	check(t, err)
+	testkit.NoError(t, err)
 	o.want(200, "olga", "POST"+e+"/stop", "")
-	check(t, blocker.Rollback(t.Context()))
+	testkit.NoError(t, blocker.Rollback(t.Context()))
 	o.awaitVerdict(content.OccasionStop)
 
 	_, err = o.pool.Exec(t.Context(), `ALTER TABLE run_verdict RENAME TO missing`)
-	check(t, err)
+	testkit.NoError(t, err)
 	o.want(200, "olga", "PUT"+e+"/conclusions/1", `{"text":"It won."}`)
 }

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/testkit"
 )
 
 func TestChangeRequests_approverSeesTheImpactAndDecides(t *testing.T) {
@@ -15,14 +16,14 @@ func TestChangeRequests_approverSeesTheImpactAndDecides(t *testing.T) {
 	const page = "/console/change-requests"
 	s := newGuardedShop(t)
 	_, err := s.store.Flags().Put(t.Context(), experiment.FlagDefinition{Key: "chat", Owner: "Search", Default: experiment.BoolValue(false)}, 0)
-	check(t, err)
+	testkit.NoError(t, err)
 	e, err := s.store.Experiment(t.Context(), "mine")
-	check(t, err)
+	testkit.NoError(t, err)
 	e.Treatments[1].Values = map[string]experiment.Value{"chat": experiment.BoolValue(true)}
 	_, err = s.store.ReviseExperiment(t.Context(), e.Definition, 0)
-	check(t, err)
+	testkit.NoError(t, err)
 	_, err = s.store.PutDomain(t.Context(), experiment.Domain{Key: experiment.EveryoneDomain, SecondPerson: true}, 0)
-	check(t, err)
+	testkit.NoError(t, err)
 	requestShipping := func() {
 		body := strings.NewReader(`{"treatment":"` + e.Treatments[1].Key + `","percent":25}`)
 		r, w := httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/v1/experiments/mine/ship?reason=It+won", body), httptest.NewRecorder()

@@ -16,6 +16,7 @@ import (
 
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/internal/poll"
+	"github.com/xpd-platform/xpd/internal/testkit"
 )
 
 // postJSON sends a request to the API, as an application does.
@@ -58,15 +59,15 @@ func TestReceivedNames_fromAllSources(t *testing.T) {
 		return []experiment.Event{{ID: experiment.EventID(uuid.New()), Unit: unit, Type: eventType, OccurredAt: began}}
 	}
 	_, err := api.store.ImportEvents(ctx, events("imported"))
-	check(t, err)
+	testkit.NoError(t, err)
 	_, err = api.store.LoadEvents(ctx, experiment.ImportPart{Import: uuid.New(), No: 1, Last: true}, events("loaded"))
-	check(t, err)
+	testkit.NoError(t, err)
 	store := func(_ context.Context, _ pgx.Tx, store func() (experiment.ImportResult, error)) error {
 		_, err := store()
 		return err
 	}
-	check(t, api.store.Feeding().Events(ctx, events("fed"), store))
-	check(t, api.store.Feeding().Attributes(ctx, []experiment.UnitAttributes{{Unit: unit, Values: map[string]experiment.Value{"tier": experiment.IntValue(2)}}}, store))
+	testkit.NoError(t, api.store.Feeding().Events(ctx, events("fed"), store))
+	testkit.NoError(t, api.store.Feeding().Attributes(ctx, []experiment.UnitAttributes{{Unit: unit, Values: map[string]experiment.Value{"tier": experiment.IntValue(2)}}}, store))
 	api.awaitNames(t, "email", "<script>", "in_batch", "from_ofrep", "tier", "signup", "imported", "loaded", "fed")
 
 	b := newBrowser(t, api)

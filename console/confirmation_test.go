@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/testkit"
 )
 
 const outdatedPreview = "Nothing was saved, because the form or the stored definitions have changed since the preview"
@@ -58,7 +59,7 @@ func TestForms_saveOnlyThePreviewedImpact(t *testing.T) {
 	const steps, restore, segment = "/console/experiments/trial/steps/", chatPage + "/restore?version=1", "/console/segments/vip"
 	s := newShop(t)
 	_, err := s.store.PutSegment(t.Context(), experiment.Segment{Key: "vip"}, 0)
-	check(t, err)
+	testkit.NoError(t, err)
 	exclusion := newBoolRule(`country == "US"`, false)
 	s.putChat(t)
 	s.draftChatTest(t)

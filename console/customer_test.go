@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/testkit"
 )
 
 // The customer page computes order totals by the same rules as reports.
@@ -16,7 +17,7 @@ func TestCustomer_browserCannotCancelOrder(t *testing.T) {
 		ID: experiment.EventID{9}, Unit: experiment.Unit{Type: "user", ID: "ann"}, OccurredAt: began.Add(4 * time.Hour),
 		Type: "purchase", ItemsTotal: new(int64(0)), Currency: "EUR", Order: "A1", Sender: experiment.SenderUnsignedPage,
 	}})
-	check(t, err)
+	testkit.NoError(t, err)
 	checkPageShows(t, newBrowser(t, api).get("/console/customers?type=user&id=ann").Body.String(), "12.99 EUR", "partly refunded", "ignored because a more trusted sender")
 }
 
@@ -28,7 +29,7 @@ func TestCustomer_orderWithANewCurrencyIsListedOnce(t *testing.T) {
 	first.ID, first.OccurredAt, first.ItemsTotal, first.Currency = experiment.EventID{90}, began.Add(-2*time.Hour), new(int64(7700)), "EUR"
 	corrected.ID, corrected.OccurredAt, corrected.ItemsTotal, corrected.Currency = experiment.EventID{91}, began.Add(-time.Hour), new(int64(8800)), "USD"
 	_, err := api.store.Record(t.Context(), []experiment.Event{first, corrected})
-	check(t, err)
+	testkit.NoError(t, err)
 	page := strings.ReplaceAll(newBrowser(t, api).get("/console/customers?type=user&id=ann").Body.String(), "\u00a0", " ")
 	if euros, dollars := strings.Count(page, "77.00 EUR"), strings.Count(page, "88.00 USD"); euros != 1 || dollars != 2 {
 		t.Errorf("the page has the first total %d times and the correction %d times, want both in the timeline and the correction as the order", euros, dollars)
@@ -45,7 +46,7 @@ func TestCustomer_currentTreatments(t *testing.T) {
 		s.startInOwnLayer(t, key)
 		s.importExposures(t, key, "old", daysAgo(2), "ann")
 		_, err := s.store.StepExperiment(t.Context(), key, step, 0)
-		check(t, err)
+		testkit.NoError(t, err)
 	}
 	s.importExposures(t, "again", "new", daysAgo(1), "ann")
 	gets, _, _ := strings.Cut(s.readPageText("/console/customers?id=ann"), "Timeline")

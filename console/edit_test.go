@@ -12,6 +12,7 @@ import (
 	"golang.org/x/net/html"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/testkit"
 )
 
 // newExperimentForm returns a valid form for a new experiment, with the fields in more added or replaced.
@@ -153,17 +154,17 @@ func TestChange_nothing(t *testing.T) {
 	b := newBrowser(t, api)
 	for _, key := range []string{"whole", "same"} {
 		_, err := api.store.CreateLayer(t.Context(), experiment.Layer{Key: key, UnitType: "user"})
-		check(t, err)
+		testkit.NoError(t, err)
 		api.startExperiment(t, fullDefinition(key))
 		was, err := api.store.Experiment(t.Context(), key)
-		check(t, err)
+		testkit.NoError(t, err)
 		path := "/console/experiments/" + key + "/edit"
 		w := b.resubmitForm(path, b.resubmitForm(path, b.get(path), press("preview")), press("save"))
 		if w.Code != http.StatusSeeOther {
 			t.Fatalf("%s, %d: %s", key, w.Code, w.Body)
 		}
 		is, err := api.store.Experiment(t.Context(), key)
-		check(t, err)
+		testkit.NoError(t, err)
 		if diff := cmp.Diff(was.Definition, is.Definition, cmp.Comparer(experiment.Value.Equal)); diff != "" {
 			t.Errorf("%s, %d: the form changes (-was +is):\n%s", key, w.Code, diff)
 		}
@@ -219,7 +220,7 @@ func TestChange_concurrentEdit(t *testing.T) {
 	const path = "/console/experiments/button/edit"
 	form := readFormValues(t, b.get(path).Body.String())
 	_, err := api.store.MoveExperiment(t.Context(), "button", experiment.StatePaused, 0)
-	check(t, err)
+	testkit.NoError(t, err)
 	maps.Copy(form, url.Values{"do": {"save"}, "slots": {"60"}, "accept_bias": {"on"}})
 	w := b.submitForm(path, form)
 	checkPageShows(t, w.Body.String(), "Another user has changed the experiment in the meantime.", "<h2>Preview</h2>", `name="version" value="3"`)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/testkit"
 )
 
 const chatPage = "/console/flags/chat"
@@ -20,13 +21,13 @@ func (s shop) putChat(t *testing.T, rules ...experiment.FlagRule) {
 	t.Helper()
 	d := experiment.FlagDefinition{Key: "chat", Owner: "Search", Tags: []string{"support"}, Default: experiment.BoolValue(false), Rules: rules}
 	_, err := s.store.Flags().Put(t.Context(), d, 0)
-	check(t, err)
+	testkit.NoError(t, err)
 }
 
 func (s shop) getChat(t *testing.T) experiment.FlagStatus {
 	t.Helper()
 	f, err := s.store.Flags().Get(t.Context(), "chat")
-	check(t, err)
+	testkit.NoError(t, err)
 	return f
 }
 
@@ -134,7 +135,7 @@ func TestSegmentPage_showsAffectedFlags(t *testing.T) {
 	const page, list = "/console/segments/vip", "/console/upload/segments/vip"
 	s := newShop(t)
 	_, err := s.store.PutSegment(t.Context(), experiment.Segment{Key: "vip", Rule: `plan == "gold"`}, 0)
-	check(t, err)
+	testkit.NoError(t, err)
 	s.putChat(t, newBoolRule(`segment("vip")`, true))
 	checkContains(t, s.readPageText(page), "Used by the flag chat")
 	checkOmits(t, s.readPageText(page), "Delete this segment")
@@ -169,11 +170,11 @@ func TestGuardedFlag_pagesSayWhatWaitsForApproval(t *testing.T) {
 	const upload, segment, restore = "/console/upload/definitions", "/console/segments/vip", chatPage + "/restore?version=1"
 	s := newGuardedShop(t)
 	_, err := s.store.PutSegment(t.Context(), experiment.Segment{Key: "vip"}, 0)
-	check(t, err)
+	testkit.NoError(t, err)
 	s.putChat(t, newBoolRule("", true))
 	s.putChat(t, newBoolRule(`segment("vip")`, true))
 	_, err = s.store.PutDomain(t.Context(), experiment.Domain{Key: experiment.EveryoneDomain, SecondPerson: true}, 0)
-	check(t, err)
+	testkit.NoError(t, err)
 	author, approver := s.signInAs(t, "experimenter"), s.signInAs(t, "owner:search")
 
 	w := author.sendFile(upload, "a.yaml", "segments: [{key: vip, rule: paying}]\nflags: [{key: chat, owner: Search, default: true}]", nil)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/testkit"
 )
 
 func TestShipForm_rollsBackFlagsWithDifferentPercentages(t *testing.T) {
@@ -17,7 +18,7 @@ func TestShipForm_rollsBackFlagsWithDifferentPercentages(t *testing.T) {
 	s.putChat(t)
 	menu := experiment.FlagDefinition{Key: "menu", Default: experiment.BoolValue(false)}
 	_, err := s.store.Flags().Put(t.Context(), menu, 0)
-	check(t, err)
+	testkit.NoError(t, err)
 	s.createDraft(t, "trial", "", func(d *experiment.Definition) {
 		d.Treatments[1].Key, d.Treatments[1].Values = "new", map[string]experiment.Value{"chat": experiment.BoolValue(true), "menu": experiment.BoolValue(true)}
 	})
@@ -35,7 +36,7 @@ func TestShipForm_rollsBackFlagsWithDifferentPercentages(t *testing.T) {
 	menu.Rules = s.getChat(t).Rules
 	menu.Rules[0].Percent = new(0.0)
 	_, err = s.store.Flags().Put(t.Context(), menu, 0)
-	check(t, err)
+	testkit.NoError(t, err)
 	shipAndCheck(nil, 50)
 	shipAndCheck(url.Values{"percent": {"0"}}, 0)
 }
@@ -45,7 +46,7 @@ func TestSegmentPage_countsEnrolledIDs(t *testing.T) {
 	const list = "/console/upload/segments/staff"
 	s := newShop(t)
 	_, err := s.store.PutSegment(t.Context(), experiment.Segment{Key: "staff"}, 0)
-	check(t, err)
+	testkit.NoError(t, err)
 	s.createDraft(t, "trial", "", func(d *experiment.Definition) { d.Treatments[1].Key, d.Eligible = "new", `!segment("staff")` })
 	s.applySteps(t, "trial", client.Start)
 	w := s.sendFile(list, "ids.csv", "ann\nbob\n", map[string]string{"do": "list", "type": "user"})
@@ -61,7 +62,7 @@ func TestSegmentPage_countsIDsThatAFlagExcludes(t *testing.T) {
 	const list = "/console/upload/segments/staff"
 	s := newShop(t)
 	_, err := s.store.PutSegment(t.Context(), experiment.Segment{Key: "staff"}, 0)
-	check(t, err)
+	testkit.NoError(t, err)
 	s.createDraft(t, "trial", "", func(d *experiment.Definition) {
 		d.Treatments[1].Key, d.Treatments[1].Values = "new", map[string]experiment.Value{"chat": experiment.BoolValue(true)}
 	})
@@ -81,9 +82,9 @@ func TestFlagPage_showsLongValuesInFull(t *testing.T) {
 	s := newGuardedShop(t)
 	long := `{"description":"` + strings.Repeat("x", 70) + `","price":12}`
 	value, err := experiment.FlagJSON.ParseValue("default", long)
-	check(t, err)
+	testkit.NoError(t, err)
 	_, err = s.store.Flags().Put(t.Context(), experiment.FlagDefinition{Key: "menu", Default: value}, 0)
-	check(t, err)
+	testkit.NoError(t, err)
 	checkShows(t, s.signInAs(t, "viewer").get(page), `"price": 12`)
 
 	author := s.signInAs(t, "experimenter")
@@ -96,7 +97,7 @@ func TestDeletedObjects_canBeRestored(t *testing.T) {
 	s := newShop(t)
 	s.putChat(t, newBoolRule("", true))
 	_, err := s.store.PutSegment(t.Context(), experiment.Segment{Key: "vip", Rule: "paying"}, 0)
-	check(t, err)
+	testkit.NoError(t, err)
 	for _, page := range []string{chatPage, "/console/segments/vip"} {
 		checkSaved(t, s.resubmitForm(page, s.get(page), press("delete")))
 		restore := page + "/restore?version=1"

@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	"github.com/chromedp/chromedp"
+
+	"github.com/xpd-platform/xpd/internal/testkit"
 )
 
 // newFormTab opens the console in Chromium. It returns a function that runs a script once on the current page, and then waits until
@@ -18,13 +20,13 @@ func newFormTab(t *testing.T, h http.Handler) (run func(script, condition string
 	ctx := openChromium(t)
 	server := httptest.NewServer(h)
 	t.Cleanup(server.Close)
-	check(t, chromedp.Do(ctx, chromedp.Navigate(server.URL+"/console/static/icon.svg")))
+	testkit.NoError(t, chromedp.Do(ctx, chromedp.Navigate(server.URL+"/console/static/icon.svg")))
 	return func(script, condition string) {
 		t.Helper()
 		const helpers = `const $ = (s) => document.querySelector(s), shows = (text) => document.body.innerText.includes(text),
 			type = (name, value) => Object.assign(document.getElementsByName(name)[0], {value}).dispatchEvent(new Event("input", {bubbles: true})),
 			press = (value) => $("button[value='" + value + "']:not(.hidden)").click();`
-		check(t, chromedp.Do(ctx,
+		testkit.NoError(t, chromedp.Do(ctx,
 			awaitScript(t, fmt.Sprintf(`{ %s setTimeout(() => { %s }); true }`, helpers, script)),
 			awaitScript(t, fmt.Sprintf(`{ %s document.readyState == "complete" && Boolean(%s) }`, helpers, condition)),
 		))

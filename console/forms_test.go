@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/testkit"
 )
 
 // resubmit submits the form of a page with some changed fields, and returns the next page.
@@ -103,7 +104,7 @@ func TestForms_useTheViewersZone(t *testing.T) {
 
 func (f *service) readFlag(t *testing.T, key string) (flag experiment.FeatureFlag) {
 	t.Helper()
-	check(t, json.Unmarshal(f.sendJSON(t, http.MethodGet, "/v1/flags/"+key, ""), &flag))
+	testkit.NoError(t, json.Unmarshal(f.sendJSON(t, http.MethodGet, "/v1/flags/"+key, ""), &flag))
 	return flag
 }
 

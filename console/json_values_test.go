@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/testkit"
 )
 
 func TestFlags_jsonValues(t *testing.T) {
@@ -32,7 +33,7 @@ func TestDomains_jsonValues(t *testing.T) {
 	checkPageShows(t, submit("menu: {a: 1}"), "keys and strings need double quotes")
 	body := submit("menu: {\r\n  \"a\": [1, 2]\r\n}\r\nlabel: [sale]\r\ngreeting: {name}\r\ntext: \"[1, 2]\"")
 	domains, err := s.api.Targets().Domains(t.Context())
-	check(t, err)
+	testkit.NoError(t, err)
 	values := domains[0].Values
 	if values["menu"].Literal() != `{"a":[1,2]}` || values["label"] != experiment.StringValue("[sale]") ||
 		values["greeting"] != experiment.StringValue("{name}") || values["text"] != experiment.StringValue("[1, 2]") {

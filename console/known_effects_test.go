@@ -16,6 +16,7 @@ import (
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/internal/pgtest"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/internal/words"
 	"github.com/xpd-platform/xpd/report"
 	"github.com/xpd-platform/xpd/report/content"
@@ -38,7 +39,7 @@ func newTimedShop(t *testing.T) timedShop {
 	f := &service{store: node.Store}
 	f.Handle("/", node.Routes)
 	c, err := client.New([]string{node.URL}, nil)
-	check(t, err)
+	testkit.NoError(t, err)
 	s.shop = shop{f, newBrowser(t, f), c}
 	return s
 }
@@ -118,7 +119,7 @@ func (tr *trial) simulateRun(t *testing.T, s timedShop) content.Report {
 	}
 	s.advanceClock(time.Minute)
 	_, err := s.store.MoveExperiment(t.Context(), tr.d.Key, experiment.StateStopped, 0)
-	check(t, err)
+	testkit.NoError(t, err)
 	tr.stopped = s.now()
 	s.advanceClock(3 * 24 * time.Hour)
 	tr.sendPurchases(t, s) // Purchases after the stop must not count.
@@ -127,7 +128,7 @@ func (tr *trial) simulateRun(t *testing.T, s timedShop) content.Report {
 	tr.checkViews(t, s, r)
 	if tr.checksPostgres {
 		other, err := s.postgres.ReportWith(t.Context(), tr.d.Key, content.Settings{Afresh: true})
-		check(t, err)
+		testkit.NoError(t, err)
 		if tr.checkCounts(t, other); other.Engine != content.FromPostgreSQL || other.Answer != r.Answer {
 			t.Errorf("%s: %s concludes %q, but the report engine concludes %q", tr, other.Engine, other.Answer, r.Answer)
 		}
@@ -139,7 +140,7 @@ func (tr *trial) simulateRun(t *testing.T, s timedShop) content.Report {
 func (tr *trial) computeReport(t *testing.T, s timedShop) content.Report {
 	t.Helper()
 	r, err := s.api.ReportWith(t.Context(), tr.d.Key, content.Settings{Afresh: true})
-	if check(t, err); r.Engine != content.FromDuckDB {
+	if testkit.NoError(t, err); r.Engine != content.FromDuckDB {
 		t.Fatalf("%s: the report comes from %q, want the report engine", tr, r.Engine)
 	}
 	return r
@@ -149,7 +150,7 @@ func (tr *trial) computeReport(t *testing.T, s timedShop) content.Report {
 func (tr *trial) checkViews(t *testing.T, s timedShop, r content.Report) {
 	t.Helper()
 	var b strings.Builder
-	check(t, r.WriteText(&b))
+	testkit.NoError(t, r.WriteText(&b))
 	path, m := "/console/experiments/"+tr.d.Key+"?wait=1", r.Metrics[0]
 	text, page, file, scale := normalizeText(b.String()), s.readPageText(path+"&part=1"), s.downloadCSV(t, path+"&download=result.csv"), m.Scale(r.Method)
 	checkContains(t, text, r.Answer)

@@ -11,6 +11,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/report/content"
 )
 
@@ -83,7 +84,7 @@ func (tr *trial) String() string { return tr.d.Key }
 func (tr *trial) startExperiment(t *testing.T, s timedShop) {
 	t.Helper()
 	_, err := s.store.CreateLayer(t.Context(), experiment.Layer{Key: tr.d.Layer, UnitType: "user"})
-	check(t, err)
+	testkit.NoError(t, err)
 	s.startExperiment(t, tr.d)
 	if tr.started = s.now(); tr.importsPast {
 		tr.enrollUnits(t, s, tr.started.Add(-2*oneDay), tr.rates[0])
@@ -101,7 +102,7 @@ func (tr *trial) applyEdits(t *testing.T, s timedShop, day int) {
 	}
 	if day == tr.addsC || day == tr.reweighs {
 		_, err := s.store.ReviseExperiment(t.Context(), tr.d, 0)
-		check(t, err)
+		testkit.NoError(t, err)
 	}
 }
 
@@ -132,7 +133,7 @@ func (tr *trial) enrollUnits(t *testing.T, s timedShop, begin time.Time, rate fl
 		in.Rows = append(in.Rows, experiment.ImportedAssignment{Unit: user(u.id), Treatment: u.treatment, At: u.exposed})
 	}
 	_, err := s.store.ImportAssignments(t.Context(), in)
-	check(t, err)
+	testkit.NoError(t, err)
 }
 
 // sendPurchases sends the purchases that have happened by now, as an import or as live events.
@@ -153,7 +154,7 @@ func (tr *trial) sendPurchases(t *testing.T, s timedShop) {
 	}
 	for batch := range slices.Chunk(events, 200) {
 		_, err := s.store.Record(t.Context(), batch)
-		check(t, err)
+		testkit.NoError(t, err)
 	}
 }
 

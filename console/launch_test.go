@@ -9,6 +9,7 @@ import (
 
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/testkit"
 )
 
 func (s shop) previewExperiment(form url.Values) string {
@@ -22,7 +23,7 @@ func TestLaunchSummary(t *testing.T) {
 	t.Parallel()
 	s := newShop(t)
 	_, err := s.store.PutDomain(t.Context(), experiment.Domain{Key: "half", Parent: "everyone", Slots: []experiment.SlotRange{{From: 0, To: 5000}}}, 0)
-	check(t, err)
+	testkit.NoError(t, err)
 	s.importEvents(t, newPurchase("ann", "first", daysAgo(1), 1000, "EUR"))
 	tomorrow := time.Now().Add(24 * time.Hour)
 	s.createDraft(t, "typo", "half", func(d *experiment.Definition) {
@@ -74,7 +75,7 @@ func TestList_showsHarmAndDownloadsResults(t *testing.T) {
 		experiment.Metric{Key: "load", Kind: experiment.MetricCount, Event: "purchase", Guardrail: true, LowerIsBetter: true})
 	d.Name, d.Description, d.Owner = "New checkout", "fewer steps", "Payments"
 	_, err := s.store.ReviseExperiment(t.Context(), d, 0)
-	check(t, err)
+	testkit.NoError(t, err)
 	s.exposeUsers(t, "checkout", "old", daysAgo(2), 400, 40)
 	s.exposeUsers(t, "checkout", "new", daysAgo(2), 400, 200)
 

@@ -14,6 +14,7 @@ import (
 
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/report/content"
 )
 
@@ -30,15 +31,15 @@ func (b *browser) sendFile(path, name, content string, form map[string]string) *
 	b.get("/console/upload")
 	var body bytes.Buffer
 	parts := multipart.NewWriter(&body)
-	check(b.t, parts.WriteField("form", b.cookies["xpd_form"]))
+	testkit.NoError(b.t, parts.WriteField("form", b.cookies["xpd_form"]))
 	for field, value := range form {
-		check(b.t, parts.WriteField(field, value))
+		testkit.NoError(b.t, parts.WriteField(field, value))
 	}
 	file, err := parts.CreateFormFile("file", name)
-	check(b.t, err)
+	testkit.NoError(b.t, err)
 	_, err = file.Write([]byte(content))
-	check(b.t, err)
-	check(b.t, parts.Close())
+	testkit.NoError(b.t, err)
+	testkit.NoError(b.t, parts.Close())
 	r := httptest.NewRequestWithContext(b.t.Context(), http.MethodPost, path, &body)
 	r.Header.Set("Content-Type", parts.FormDataContentType())
 	return b.sendRequest(r)
@@ -89,7 +90,7 @@ func checkDisplayNames(t *testing.T, s shop) {
 		"treatments[2].key": {""}, "treatments[2].name": {"绿"}, "treatments[2].weight": {"50 %"}, "metrics[0].key": {"Orders"}, "metrics[0].event": {"Purchase"},
 	})))
 	e, err := s.api.Experiment(t.Context(), "groesse_cafe")
-	check(t, err)
+	testkit.NoError(t, err)
 	got := fmt.Sprint(e.Name, e.Slots, e.MaxUnits, e.Metrics[0].Key, e.Metrics[0].Name, e.Metrics[0].Event, e.Bucketing.Seed)
 	for _, arm := range e.Treatments {
 		got += fmt.Sprintf("|%s=%s", arm.Key, arm.Name)
@@ -115,13 +116,13 @@ func editWithNewRun(t *testing.T, s shop) {
 	const path = "/console/experiments/aimed/edit"
 	checkSaved(t, s.resubmitForm(path, s.get(path), url.Values{"do": {"rerun"}, "eligible": {"age > 7"}}))
 	e, err := s.api.Experiment(t.Context(), "aimed")
-	check(t, err)
+	testkit.NoError(t, err)
 	if e.State != experiment.StateRunning || e.Run.No != 2 || e.Eligible != "age > 7" {
 		t.Errorf("the experiment is %+v, want a running run 2 with the new rule", e)
 	}
 	for run, units := range map[int]int64{1: 1, 2: 0} {
 		r, err := s.api.ReportWith(t.Context(), "aimed", content.Settings{Run: run})
-		check(t, err)
+		testkit.NoError(t, err)
 		if len(r.Edits) > 0 || r.Treatments[1].Exposed != units {
 			t.Errorf("run %d has %+v and the edits %+v", run, r.Treatments, r.Edits)
 		}
@@ -183,7 +184,7 @@ func editSharedMetrics(t *testing.T, s shop) {
 	checkSaved(t, s.resubmitForm(edit, s.resubmitForm(edit, s.get(edit), url.Values{"do": {"own-metric 0"}}), url.Values{"do": {"save"}}))
 	for _, key := range []string{"sharing", "copy_of_sharing"} {
 		e, err := s.api.Experiment(t.Context(), key)
-		check(t, err)
+		testkit.NoError(t, err)
 		if want := (experiment.Metric{Key: "orders", Name: "Orders", Kind: experiment.MetricCount, Event: "purchase"}); e.Metrics[0] != want {
 			t.Errorf("%s has %+v, want %+v", key, e.Metrics[0], want)
 		}
@@ -272,7 +273,7 @@ func uploadDefinitionFiles(t *testing.T, s shop) {
 	w := s.sendFile(path, "a.yaml", "segments:\r\n  - key: filed\r\n", nil)
 	checkPageShows(t, w.Body.String(), "create segment filed")
 	_, err := s.api.Targets().PutSegment(t.Context(), experiment.Segment{Key: "filed", Rule: "age > 7"}, 0)
-	check(t, err)
+	testkit.NoError(t, err)
 	w = s.resubmitForm(path, w, url.Values{"do": {"apply"}})
 	checkPageShows(t, w.Body.String(), "have changed since the preview", "change segment filed")
 	checkContains(t, s.readPageText("/console/segments/filed"), "all units that match age > 7")
@@ -299,9 +300,9 @@ func TestLibrary_manyObjects(t *testing.T) {
 		events[i] = newPurchase("ann", fmt.Sprint("order-", i), began.Add(-time.Duration(i)*time.Hour), 1999, "EUR")
 	}
 	_, err := api.store.ImportEvents(t.Context(), events)
-	check(t, err)
+	testkit.NoError(t, err)
 	_, err = api.store.PutSegment(t.Context(), experiment.Segment{Key: "staff"}, 0)
-	check(t, err)
+	testkit.NoError(t, err)
 	api.HandleFunc("GET /v1/experiments", respondWith(map[string]any{"experiments": all}))
 	api.HandleFunc("GET /v1/layers", respondWith(map[string]any{"layers": layers}))
 	api.HandleFunc("GET /v1/explain", respondWith(map[string]any{"experiments": accounts}))

@@ -12,6 +12,7 @@ import (
 	"github.com/xpd-platform/xpd/api/apitest"
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/internal/words"
 	"github.com/xpd-platform/xpd/report/content"
 )
@@ -35,7 +36,7 @@ func newShopOn(t *testing.T, pool *pgxpool.Pool, configure ...func(*api.Options)
 	f := &service{store: node.Store}
 	f.Handle("/", node.Routes)
 	api, err := client.New([]string{node.URL}, nil)
-	check(t, err)
+	testkit.NoError(t, err)
 	return shop{f, newBrowser(t, f), api}
 }
 
@@ -43,7 +44,7 @@ func newShopOn(t *testing.T, pool *pgxpool.Pool, configure ...func(*api.Options)
 func (s shop) startInOwnLayer(t *testing.T, key string, metrics ...experiment.Metric) experiment.Definition {
 	t.Helper()
 	_, err := s.store.CreateLayer(t.Context(), experiment.Layer{Key: key, UnitType: "user"})
-	check(t, err)
+	testkit.NoError(t, err)
 	d := experiment.Definition{
 		Key: key, Layer: key, Metrics: metrics,
 		Treatments: []experiment.Treatment{{Key: "old", Control: true, Weight: 1}, {Key: "new", Weight: 1}},
@@ -60,7 +61,7 @@ func (s shop) importExposures(t *testing.T, key, treatment string, at time.Time,
 		in.Rows = append(in.Rows, experiment.ImportedAssignment{Unit: user(id), Treatment: treatment, At: at})
 	}
 	_, err := s.store.ImportAssignments(t.Context(), in)
-	check(t, err)
+	testkit.NoError(t, err)
 }
 
 func user(id string) experiment.Unit { return experiment.Unit{Type: "user", ID: id} }
@@ -115,15 +116,15 @@ func TestOrders_withClockSkew(t *testing.T) {
 			} else {
 				_, err = s.store.Record(t.Context(), events)
 			}
-			check(t, err)
+			testkit.NoError(t, err)
 		}
 		r, err := s.api.ReportWith(t.Context(), key, content.Settings{})
-		check(t, err)
+		testkit.NoError(t, err)
 		if buyers, sales := r.Metrics[0].Results[0], r.Metrics[1].Results[0]; sales.Value.Value != float64(c.want) || buyers.Converted != min(c.want, 1) {
 			t.Errorf("%s: the report has %d buyers and sales of %v, want sales of %d", c.name, buyers.Converted, sales.Value.Value, c.want)
 		}
 		series, err := s.api.Reports().Series(t.Context(), content.SeriesQuery{Experiment: key})
-		check(t, err)
+		testkit.NoError(t, err)
 		var sales int64
 		for _, p := range series.Points {
 			sales += p.Money[0].Sales

@@ -19,6 +19,7 @@ import (
 	"github.com/xpd-platform/xpd/api/apitest"
 	"github.com/xpd-platform/xpd/console"
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/testkit"
 )
 
 // newStoringShop returns a shop that stores every result, and has the experiment "large". The console's clock is five
@@ -29,7 +30,7 @@ func newStoringShop(t *testing.T) (shop, *pgxpool.Pool) {
 	s := newShopOn(t, pool, apitest.StoreResults)
 	s.browser = newBrowser(t, s.service, func(o *console.Options) { o.Now = func() time.Time { return time.Now().Add(5 * time.Minute) } })
 	_, err := s.api.Targets().PutDomain(t.Context(), experiment.Domain{Key: experiment.EveryoneDomain, Holdout: 500}, 0)
-	check(t, err)
+	testkit.NoError(t, err)
 	s.startInOwnLayer(t, "large", newBuyersMetric())
 	s.recordProperty(t, daysAgo(2), "device", "phone", slices.Concat(s.exposeUsers(t, "large", "old", daysAgo(2), 30, 6), s.exposeUsers(t, "large", "new", daysAgo(2), 30, 9)))
 	s.importEvents(t, newPurchase("visitor", "first", time.Now(), 1000, "EUR"))
@@ -83,7 +84,7 @@ func TestStoredResults_sayThatNewerDataExists(t *testing.T) {
 	t.Parallel()
 	s, _ := newStoringShop(t)
 	link, err := s.api.Links().Share(t.Context(), experiment.Link{Experiment: "large"})
-	check(t, err)
+	testkit.NoError(t, err)
 	expect := func(want bool) {
 		t.Helper()
 		for _, page := range []string{
@@ -99,7 +100,7 @@ func TestStoredResults_sayThatNewerDataExists(t *testing.T) {
 			"figures/series.csv?experiment=large",
 		} {
 			lines, err := csv.NewReader(s.get("/console/" + file).Body).ReadAll()
-			check(t, err)
+			testkit.NoError(t, err)
 			column := slices.Index(lines[0], "Data as of")
 			if column < 0 || strings.Contains(strings.Join(lines[1], ","), "Newer data exists") != want {
 				t.Fatalf("%s should have the age, and say that newer data exists: %t; it has %q", file, want, lines)
@@ -118,7 +119,7 @@ func TestPendingResults_fillIn(t *testing.T) {
 	t.Parallel()
 	s, pool := newStoringShop(t)
 	link, err := s.api.Links().Share(t.Context(), experiment.Link{Experiment: "large"})
-	check(t, err)
+	testkit.NoError(t, err)
 	s.cookies["xpd_zone"] = "UTC"
 	release := apitest.BlockReports(t, pool)
 	polls := map[string]string{}
@@ -160,21 +161,21 @@ func TestPendingResults_inChromium(t *testing.T) {
 	}
 	page := server.URL + "/console/experiments/large"
 	release := apitest.BlockReports(t, pool)
-	check(t, chromedp.Do(tab, awaitScript(t, `location.href = "`+page+`", true`), awaitScript(t, `document.querySelector("[data-again*='poll=2']") !== null`)))
+	testkit.NoError(t, chromedp.Do(tab, awaitScript(t, `location.href = "`+page+`", true`), awaitScript(t, `document.querySelector("[data-again*='poll=2']") !== null`)))
 	release()
-	check(t, chromedp.Do(tab, awaitText("9 of 30"), awaitText("Computed 5 minutes ago")))
+	testkit.NoError(t, chromedp.Do(tab, awaitText("9 of 30"), awaitText("Computed 5 minutes ago")))
 
 	s.exposeUsers(t, "large", "new", daysAgo(1), 1, 1)
 	release = apitest.BlockReports(t, pool)
-	check(t, chromedp.Do(tab, awaitScript(t, `document.querySelector(".result-age a").click(), true`), awaitText("being recomputed")))
+	testkit.NoError(t, chromedp.Do(tab, awaitScript(t, `document.querySelector(".result-age a").click(), true`), awaitText("being recomputed")))
 	release()
-	check(t, chromedp.Do(tab, awaitText("10 of 31")))
+	testkit.NoError(t, chromedp.Do(tab, awaitText("10 of 31")))
 
 	release = apitest.BlockReports(t, pool)
-	check(t, chromedp.Do(tab, chromedp.Func(func(ctx context.Context, tab *chromedp.Target) error {
+	testkit.NoError(t, chromedp.Do(tab, chromedp.Func(func(ctx context.Context, tab *chromedp.Target) error {
 		_, err := cdp.Call(ctx, tab, emulation.SetScriptExecutionDisabled, emulation.SetScriptExecutionDisabledParams{Value: true})
 		return err
 	}), chromedp.Navigate(page+"/history"), awaitText("being computed")))
 	release()
-	check(t, chromedp.Do(tab, awaitText("Data table"), awaitScript(t, `location.search.includes("poll=")`)))
+	testkit.NoError(t, chromedp.Do(tab, awaitText("Data table"), awaitScript(t, `location.search.includes("poll=")`)))
 }

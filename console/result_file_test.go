@@ -9,6 +9,7 @@ import (
 	"github.com/xuri/excelize/v2"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/testkit"
 )
 
 // Every numeric result in a download is a plain number in its own column.
@@ -23,7 +24,7 @@ func TestResultFiles_haveNumbers(t *testing.T) {
 		s.recordProperty(t, daysAgo(ago), "device", "phone", slices.Concat(s.exposeUsers(t, "numbers", "old", daysAgo(ago), 600, 100), s.exposeUsers(t, "numbers", "new", daysAgo(ago), 600*d.Treatments[1].Weight, 180)))
 		d.Treatments[1].Weight = 2
 		_, err := s.store.ReviseExperiment(t.Context(), d, 0)
-		check(t, err)
+		testkit.NoError(t, err)
 	}
 	const page = "/console/experiments/numbers"
 	number := regexp.MustCompile(`^(-?[\d.]+(e-\d+)?%?)?$`)
@@ -42,10 +43,10 @@ func TestResultFiles_haveNumbers(t *testing.T) {
 	}
 	for _, file := range []string{"result.xlsx", "sales-EUR.xlsx"} {
 		book, err := excelize.OpenReader(s.get(page + "?wait=1&download=" + file).Body)
-		check(t, err)
+		testkit.NoError(t, err)
 		rows, err := book.GetRows("Sheet1", excelize.Options{RawCellValue: true})
-		check(t, err)
-		check(t, book.Close())
+		testkit.NoError(t, err)
+		testkit.NoError(t, book.Close())
 		if !slices.ContainsFunc(rows, func(row []string) bool { return slices.Contains(row, "EUR") && slices.Contains(row, "1800") }) {
 			t.Errorf("%s has no row with the currency and the units: %q", file, rows)
 		}
@@ -62,7 +63,7 @@ func TestResult_ofALateTreatment(t *testing.T) {
 	s.exposeUsers(t, "late", "new", daysAgo(4), 200, 10)
 	d.Treatments = append(d.Treatments, experiment.Treatment{Key: "third", Weight: 1})
 	_, err := s.store.ReviseExperiment(t.Context(), d, 0)
-	check(t, err)
+	testkit.NoError(t, err)
 	for treatment, converted := range map[string]int{"old": 40, "new": 40, "third": 3} {
 		s.exposeUsers(t, "late", treatment, daysAgo(2), 100, converted)
 	}
@@ -73,7 +74,7 @@ func TestResult_ofALateTreatment(t *testing.T) {
 		}
 	}
 	r, err := s.api.Report(t.Context(), "late")
-	check(t, err)
+	testkit.NoError(t, err)
 	c := r.Metrics[0].Results[2].Comparison
 	if c.Lift.Interval.Low != -1 || c.Watched.Lift.Low < -1 {
 		t.Errorf("the lift's intervals are %+v and %+v, want neither to start below -100 %%", c.Lift.Interval, c.Watched.Lift)
@@ -81,7 +82,7 @@ func TestResult_ofALateTreatment(t *testing.T) {
 	checkContains(t, s.readPageText("/console/experiments/late/steps/stop"), "Ship third to everyone")
 	d.Treatments[2].Weight, d.Treatments[2].Emptied = 0, true
 	_, err = s.store.ReviseExperiment(experiment.WithNote(t.Context(), experiment.Note{AcceptBias: true}), d, 0)
-	check(t, err)
+	testkit.NoError(t, err)
 	checkContains(t, s.readPageText("/console/experiments/late/steps/stop"), "Ship third to everyone (withdrawn during the run)")
 	checkContains(t, s.readPageText("/console/experiments/late?wait=1&tab=health"), "Withdrawn treatments ! warning", "The treatment third has been withdrawn since")
 }
@@ -93,7 +94,7 @@ func TestResult_analysesAndWarnings(t *testing.T) {
 	d := s.startInOwnLayer(t, "plan", newBuyersMetric())
 	d.PlannedUnits, d.Treatments[1].Name, d.Metrics[0].Name = 2000, "Green", "Customers"
 	_, err := s.store.ReviseExperiment(t.Context(), d, 0)
-	check(t, err)
+	testkit.NoError(t, err)
 	ids := slices.Concat(s.exposeUsers(t, "plan", "old", daysAgo(3), 500, 50), s.exposeUsers(t, "plan", "new", daysAgo(3), 500, 110))
 	s.recordProperty(t, daysAgo(2), "coupon", "yes", ids[:50])
 	for _, path := range []string{"/console/experiments/plan?wait=1", "/console/experiments/plan/history?wait=1"} {
@@ -109,7 +110,7 @@ func TestResult_analysesAndWarnings(t *testing.T) {
 
 	paused := experiment.WithNote(t.Context(), experiment.Note{Author: "xpd", Reason: "buyers is worse in new than in the control"})
 	_, err = s.store.MoveExperiment(paused, "plan", experiment.StatePaused, 0)
-	check(t, err)
+	testkit.NoError(t, err)
 	page := s.readPageText("/console/experiments/plan?wait=1")
 	checkContains(t, page, "Customers is worse in Green than in the control")
 	checkOmits(t, page, "buyers is worse")

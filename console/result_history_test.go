@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/testkit"
 )
 
 func withAuthor(t *testing.T, author, reason string) context.Context {
@@ -22,21 +23,21 @@ func TestResult_showsTheKillSwitchOfAFlag(t *testing.T) {
 	s := newShop(t)
 	const page, list = "/console/experiments/outage", "/console/experiments?wait=1"
 	_, err := s.store.Flags().Put(t.Context(), experiment.FlagDefinition{Key: "chat", Default: experiment.BoolValue(false)}, 0)
-	check(t, err)
+	testkit.NoError(t, err)
 	d := s.startInOwnLayer(t, "outage", newBuyersMetric())
 	d.Treatments[1].Values = map[string]experiment.Value{"chat": experiment.BoolValue(true)}
 	_, err = s.store.ReviseExperiment(t.Context(), d, 0)
-	check(t, err)
+	testkit.NoError(t, err)
 	s.exposeUsers(t, "outage", "old", daysAgo(2), 500, 40)
 	ids := s.exposeUsers(t, "outage", "new", daysAgo(2), 500, 90)
 	checkContains(t, s.readPageText(list), "running", "healthy")
 
 	_, err = s.store.Flags().SetKillSwitch(withAuthor(t, "anna", "chat is down"), "chat", true)
-	check(t, err)
+	testkit.NoError(t, err)
 	checkContains(t, s.readPageText(list), "switched off", "kill switch active")
 	s.importEvents(t, newPurchase(ids[499], "during", time.Now(), 1000, "EUR"))
 	_, err = s.store.Flags().SetKillSwitch(t.Context(), "chat", false)
-	check(t, err)
+	testkit.NoError(t, err)
 	checkContains(t, s.readPageText(list), "running", "diluted by a kill switch")
 	checkContains(t, s.readPageText(page+"?wait=1"), "91 of 500", "The kill switch of the flag chat was active for", "1 health warning")
 	checkContains(t, s.readPageText(page+"?wait=1&tab=health"), "Kill switch ! warning", "The flag chat was switched off from", "by anna: chat is down.")
@@ -52,7 +53,7 @@ func TestResult_dateRangeAndAbsoluteDifferences(t *testing.T) {
 	t.Parallel()
 	s := newShop(t)
 	_, err := s.store.CreateLayer(t.Context(), experiment.Layer{Key: "range", UnitType: "user"})
-	check(t, err)
+	testkit.NoError(t, err)
 	s.startExperiment(t, experiment.Definition{
 		Key: "range", Layer: "range", SignificanceLevel: 0.01,
 		Metrics:    []experiment.Metric{newBuyersMetric(), {Key: "sales", Kind: experiment.MetricSales, Event: "purchase", Observed: true}},
@@ -92,10 +93,10 @@ func TestExperiment_keepsTheReasonOfAnAutomaticSwitchOff(t *testing.T) {
 	s := newShop(t)
 	d := s.startInOwnLayer(t, "harm", newBuyersMetric())
 	_, err := s.store.StepExperiment(withAuthor(t, "xpd", "buyers is worse in new than in the control"), "harm", experiment.Step{SwitchOff: true}, 0)
-	check(t, err)
+	testkit.NoError(t, err)
 	d.Description = "a later edit"
 	_, err = s.store.ReviseExperiment(t.Context(), d, 0)
-	check(t, err)
+	testkit.NoError(t, err)
 	const page = "/console/experiments/harm"
 	checkContains(t, s.readPageText(page+"?wait=1"), "xpd automatically switched off this experiment: buyers is worse in new than in the control.")
 	for _, path := range []string{page, page + "/history"} {
@@ -109,10 +110,10 @@ func TestExperiment_keepsTheAudienceOfAStoppedRun(t *testing.T) {
 	d := s.startInOwnLayer(t, "over", newBuyersMetric())
 	s.exposeUsers(t, "over", "old", daysAgo(2), 5, 1)
 	_, err := s.store.MoveExperiment(t.Context(), "over", experiment.StateStopped, 0)
-	check(t, err)
+	testkit.NoError(t, err)
 	d.Eligible = `country == "DE"`
 	_, err = s.store.ReviseExperiment(t.Context(), d, 0) // A bias would be refused.
-	check(t, err)
+	testkit.NoError(t, err)
 	text := s.readPageText("/console/experiments/over?wait=1&tab=setup")
 	checkContains(t, text, "of all users were enrolled", `A new run would enroll`, `who match country == "DE"`)
 	checkOmits(t, text, "biases the results")

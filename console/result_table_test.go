@@ -8,6 +8,7 @@ import (
 
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/testkit"
 )
 
 func TestResultTable(t *testing.T) { //nolint:tparallel // the subtests share a service
@@ -92,7 +93,7 @@ func checkExperimentTabs(t *testing.T, s shop) {
 	s.exposeUsers(t, "tabs", "old", daysAgo(3), 300, 30)
 	s.exposeUsers(t, "tabs", "new", daysAgo(3), 100, 30)
 	_, err := s.api.MoveExperiment(t.Context(), "tabs", client.NewRun, s.applySteps(t, "tabs").Version)
-	check(t, err)
+	testkit.NoError(t, err)
 	for path, want := range map[string][]string{
 		"?run=1":            {"Results", "1 health check failed", "Sample ratio mismatch (SRM): the numbers"},
 		"?run=1&tab=health": {"Health", "Sample ratio mismatch (SRM) ⚠ failed", "Edits during the run ✓ passed", "old control 50 % 75 % 300 300"},

@@ -17,6 +17,7 @@ import (
 
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/report/content"
 )
 
@@ -51,7 +52,7 @@ func (s shop) downloadCSV(t *testing.T, path string) [][]string {
 		t.Fatalf("%s: %d %s", path, w.Code, text)
 	}
 	lines, err := csv.NewReader(strings.NewReader(text)).ReadAll()
-	check(t, err)
+	testkit.NoError(t, err)
 	return lines
 }
 
@@ -82,7 +83,7 @@ func checkOverview(t *testing.T, s shop) {
 		s.exposeUsers(t, key, "new", daysAgo(3), 200, bought[1])
 		if key != "goes_on" {
 			_, err := s.api.MoveExperiment(t.Context(), key, client.Stop, 0)
-			check(t, err)
+			testkit.NoError(t, err)
 		}
 	}
 	s.startInOwnLayer(t, "broken", newBuyersMetric())
@@ -109,11 +110,11 @@ func checkOutlookMatchesPlan(t *testing.T, s shop) {
 		s.exposeUsers(t, "pace", "new", daysAgo(ago), 350, 84)
 	}
 	r, err := s.api.ReportWith(t.Context(), "pace", content.Settings{Outlook: true})
-	check(t, err)
+	testkit.NoError(t, err)
 	plan, err := s.api.Reports().Power(t.Context(), content.PowerQuery{Lift: 0.2, Rate: new(0.2), UnitsPerDay: 100})
-	check(t, err)
+	testkit.NoError(t, err)
 	now, err := s.api.Reports().Power(t.Context(), content.PowerQuery{Days: 14, Rate: new(0.2), UnitsPerDay: 100})
-	check(t, err)
+	testkit.NoError(t, err)
 	o, want := r.Outlook, *plan.Plan.Watched.Units
 	if o.Needed < want-1 || o.Needed > want || o.Days != *plan.Plan.Watched.Days-14 || math.Abs(o.Detectable.Value-now.Plan.Watched.Lift.Value) > 1e-6 || !o.FirstExposure.Equal(daysAgo(12)) {
 		t.Errorf("outlook %+v, want %d units after %d days in all, and a lift of %v", o, want, *plan.Plan.Watched.Days, now.Plan.Watched.Lift)
@@ -126,7 +127,7 @@ func checkOutlookMatchesPlan(t *testing.T, s shop) {
 			d.PlannedUnits = 4000
 		}
 		_, err = s.store.ReviseExperiment(t.Context(), d, 0)
-		check(t, err)
+		testkit.NoError(t, err)
 		s.exposeUsers(t, key, "old", time.Now().Add(-73*time.Hour), 160, 32)
 		s.exposeUsers(t, key, "new", time.Now().Add(-73*time.Hour), 160, 64)
 		page := s.readPageText("/console/experiments/" + key + "?part=1")
@@ -141,7 +142,7 @@ func checkTableDownloads(t *testing.T, s shop) {
 	d := s.startInOwnLayer(t, "files", newBuyersMetric())
 	d.Treatments[1].Name = `=HYPERLINK("x")`
 	_, err := s.store.ReviseExperiment(t.Context(), d, 0)
-	check(t, err)
+	testkit.NoError(t, err)
 	for i, value := range []string{"007", "1,001", "</table>" + nasty, "Köln"} {
 		at := daysAgo(2).Add(time.Duration(i) * time.Minute)
 		s.recordProperty(t, at, "store", value, slices.Concat(s.exposeUsers(t, "files", "old", at, 40, 20), s.exposeUsers(t, "files", "new", at, 40, 2+8*i)))
@@ -155,13 +156,13 @@ func checkTableDownloads(t *testing.T, s shop) {
 		t.Errorf("lines = %q", lines)
 	}
 	book, err := excelize.OpenReader(s.get(page + "&download=buyers.xlsx").Body)
-	check(t, err)
+	testkit.NoError(t, err)
 	defer book.Close()
 	for cell, want := range map[string]string{"A9": "007", "A8": "1,001", "A7": "</table>" + nasty, "B2": `=HYPERLINK("x")`, "C2": "0.65"} {
 		got, err := book.GetCellValue("Sheet1", cell, excelize.Options{RawCellValue: true})
-		check(t, err)
+		testkit.NoError(t, err)
 		kind, err := book.GetCellType("Sheet1", cell)
-		check(t, err)
+		testkit.NoError(t, err)
 		if got != want || (kind == excelize.CellTypeInlineString) != (cell != "C2") {
 			t.Errorf("%s is %q of type %d, want %q", cell, got, kind, want)
 		}
@@ -213,19 +214,19 @@ func checkNotes(t *testing.T, s shop) {
 
 	draft := experiment.Definition{Key: "draft", Layer: "noted", Treatments: []experiment.Treatment{{Key: "a", Control: true, Weight: 1}}}
 	_, err := s.api.CreateExperiment(t.Context(), draft)
-	check(t, err)
+	testkit.NoError(t, err)
 	_, err = s.api.Notes().Put(t.Context(), "draft", content.Note{ID: "a", Text: "an idea"})
-	check(t, err)
-	check(t, s.api.DeleteExperiment(t.Context(), "draft"))
+	testkit.NoError(t, err)
+	testkit.NoError(t, s.api.DeleteExperiment(t.Context(), "draft"))
 }
 
 func checkListPagination(t *testing.T, s shop) {
 	t.Helper()
 	_, err := s.store.CreateLayer(t.Context(), experiment.Layer{Key: "many", UnitType: "user"})
-	check(t, err)
+	testkit.NoError(t, err)
 	for i := range 52 {
 		_, err := s.store.CreateExperiment(t.Context(), experiment.Definition{Key: fmt.Sprintf("many_%02d", i), Layer: "many", Treatments: []experiment.Treatment{{Key: "a", Control: true, Weight: 1}}})
-		check(t, err)
+		testkit.NoError(t, err)
 	}
 	const list = "/console/experiments?q=many&sort=experiments.0.down"
 	first, second := s.readPageText(list), s.readPageText(list+"&rows=experiments.9")

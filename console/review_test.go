@@ -9,6 +9,7 @@ import (
 
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/testkit"
 )
 
 func TestReview_showsWhatGoesLiveAndRejects(t *testing.T) {
@@ -18,7 +19,7 @@ func TestReview_showsWhatGoesLiveAndRejects(t *testing.T) {
 	_, err := s.store.PutDomain(t.Context(), experiment.Domain{
 		Key: "money", Parent: "everyone", Slots: []experiment.SlotRange{{From: 0, To: 5000}}, SecondPerson: true,
 	}, 0)
-	check(t, err)
+	testkit.NoError(t, err)
 	s.createDraft(t, "price", "money", func(d *experiment.Definition) {
 		d.Owner, d.Eligible, d.Requires = "Search", `country == "DE"`, []experiment.Requirement{{Experiment: "mine"}}
 		d.Ramp = []experiment.RampStep{{At: time.Now().Add(time.Hour), Slots: 500}, {At: time.Now().Add(48 * time.Hour), Slots: 1000}}
@@ -53,9 +54,9 @@ func TestReview_showsWhatGoesLiveAndRejects(t *testing.T) {
 
 	// The next reviewer sees the objection to the earlier version.
 	e, err := s.store.Experiment(t.Context(), "price")
-	check(t, err)
+	testkit.NoError(t, err)
 	_, err = s.store.ReviseExperiment(t.Context(), e.Definition, 0)
-	check(t, err)
+	testkit.NoError(t, err)
 	checkContains(t, approver.readPageText(page), "rejected the earlier version 1", "Previous reviews", "Reject version 2")
 	checkSaved(t, approver.submitForm(page+"/agreement", url.Values{"version": {"2"}}))
 	checkContains(t, owner.get(page).Body.String(), "/steps/start")
@@ -87,7 +88,7 @@ func TestConclusion(t *testing.T) {
 	owner, viewer, outsider := s, s, s
 	owner.browser, viewer.browser, outsider.browser = s.signInAs(t, "owner:search"), s.signInAs(t, "viewer"), s.signInAs(t, "")
 	link, err := s.store.Links().Share(t.Context(), experiment.Link{Experiment: "mine", ExpiresAt: time.Now().Add(time.Hour)})
-	check(t, err)
+	testkit.NoError(t, err)
 	shared := "/console/shared?link=" + link.Secret
 	checkOmits(t, owner.readPageText(page), "Write a conclusion")
 
@@ -117,7 +118,7 @@ func TestConclusion(t *testing.T) {
 
 	// The conclusion stays with its run, and so does the share link.
 	_, err = s.store.StepExperiment(t.Context(), "mine", experiment.Step{NewRun: true}, 0)
-	check(t, err)
+	testkit.NoError(t, err)
 	checkOmits(t, owner.readPageText(page), text, "Write a conclusion")
 	w = owner.submitForm(page+"/conclusion", url.Values{"run": {"1"}, "conclusion": {"It needs a second run."}})
 	checkSaved(t, w)

@@ -19,6 +19,7 @@ import (
 	"github.com/xpd-platform/xpd/console"
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/internal/access"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
@@ -31,9 +32,9 @@ func newGuardedShop(t *testing.T) shop {
 		lines = fmt.Appendf(lines, "token-%d %s sha256:%x\n", i, role, sha256.Sum256([]byte(role)))
 	}
 	file := filepath.Join(t.TempDir(), "tokens")
-	check(t, os.WriteFile(file, lines, 0o600))
+	testkit.NoError(t, os.WriteFile(file, lines, 0o600))
 	tokens, err := access.Open(file, testLogger(t))
-	check(t, err)
+	testkit.NoError(t, err)
 	roster := &pgcluster.Roster{People: []pgcluster.Admission{{Holder: pgcluster.Holder{Name: "Gone@shop.example"}}}}
 	tokens.UseRegistry(func() *pgcluster.Roster { return roster })
 	node := apitest.Serve(t, apitest.NewDB(t), func(o *api.Options) {
@@ -46,12 +47,12 @@ func newGuardedShop(t *testing.T) shop {
 		d := s.startInOwnLayer(t, key, experiment.Metric{Key: "buyers", Kind: experiment.MetricConversion, Event: "purchase"})
 		d.Owner, d.Description = owner, "a plan of ours"
 		_, err := s.store.ReviseExperiment(t.Context(), d, 0)
-		check(t, err)
+		testkit.NoError(t, err)
 		s.exposeUsers(t, key, "old", daysAgo(2), 30, 3)
 		s.exposeUsers(t, key, "new", daysAgo(2), 30, 9)
 		d.Key += "_draft"
 		_, err = s.store.CreateExperiment(t.Context(), d)
-		check(t, err)
+		testkit.NoError(t, err)
 	}
 	return s
 }
@@ -118,7 +119,7 @@ func TestSharedResult_showsNothingElse(t *testing.T) {
 		t.Fatalf("the page has no link, or has unescaped markup: %s", made)
 	}
 	_, err := s.store.StepExperiment(t.Context(), "mine", experiment.Step{NewRun: true}, 0)
-	check(t, err)
+	testkit.NoError(t, err)
 	s.exposeUsers(t, "mine", "old", daysAgo(0), 77, 0)
 	guest := s.signInAs(t, "")
 	for _, more := range []string{"", "&run=2&by=device"} {
@@ -142,7 +143,7 @@ func TestSharedResult_showsNothingElse(t *testing.T) {
 	}
 
 	proxy, err := access.ParseProxy([]string{"192.0.2.1"}, "X-User", []string{"viewer"})
-	check(t, err)
+	testkit.NoError(t, err)
 	b := newBrowser(t, s.service, func(o *console.Options) { o.Proxy = proxy })
 	for name, want := range map[string]int{"ann@shop.example": http.StatusOK, "gone@shop.example": http.StatusForbidden} {
 		r := httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/console/experiments/mine", nil)

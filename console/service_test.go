@@ -24,6 +24,7 @@ import (
 	"github.com/xpd-platform/xpd/experiment/pgstore"
 	"github.com/xpd-platform/xpd/failover"
 	"github.com/xpd-platform/xpd/internal/access"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/report/content"
 	"github.com/xpd-platform/xpd/stats/figure"
@@ -94,19 +95,12 @@ func (f *service) listChanges() []string {
 func withTokens(t *testing.T) func(*api.Options) {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "tokens")
-	check(t, os.WriteFile(file, fmt.Appendf(nil, "eva experimenter,dba sha256:%x\nweb page sha256:%x\nold dba sha256:%x expires=2020-01-01T00:00:00Z\nprom metrics sha256:%x\n",
+	testkit.NoError(t, os.WriteFile(file, fmt.Appendf(nil, "eva experimenter,dba sha256:%x\nweb page sha256:%x\nold dba sha256:%x expires=2020-01-01T00:00:00Z\nprom metrics sha256:%x\n",
 		sha256.Sum256([]byte(goodToken)), sha256.Sum256([]byte(pageToken)), sha256.Sum256([]byte(expiredToken)), sha256.Sum256([]byte(goodToken+"m"))), 0o600))
 	tokens, err := access.Open(file, testLogger(t))
-	check(t, err)
+	testkit.NoError(t, err)
 	return func(o *api.Options) {
 		o.Guard = access.New(access.Options{Tokens: tokens, Logger: o.Logger, Registry: o.Registry})
-	}
-}
-
-func check(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
 	}
 }
 
@@ -143,10 +137,10 @@ func newService(t *testing.T, change ...func(*api.Options)) *service {
 func (f *service) startExperiment(t *testing.T, d experiment.Definition) {
 	t.Helper()
 	_, err := f.store.CreateExperiment(t.Context(), d)
-	check(t, err)
+	testkit.NoError(t, err)
 	ctx := experiment.WithNote(t.Context(), experiment.Note{Author: nasty, Reason: nasty})
 	_, err = f.store.MoveExperiment(ctx, d.Key, experiment.StateRunning, 0)
-	check(t, err)
+	testkit.NoError(t, err)
 }
 
 // seedData stores the experiment button with seven units. One unit signs in as ann and makes a purchase.
@@ -155,7 +149,7 @@ func (f *service) seedData(t *testing.T) {
 	ctx := t.Context()
 	for _, l := range []experiment.Layer{{Key: "page", UnitType: "user"}, {Key: "staff", UnitType: "company"}} {
 		_, err := f.store.CreateLayer(ctx, l)
-		check(t, err)
+		testkit.NoError(t, err)
 	}
 	f.startExperiment(t, sampleDefinition())
 	in := experiment.AssignmentImport{Experiment: "button", UnitType: "user", Exposed: true}
@@ -163,9 +157,9 @@ func (f *service) seedData(t *testing.T) {
 		in.Rows = append(in.Rows, experiment.ImportedAssignment{Unit: experiment.Unit{Type: "user", ID: fmt.Sprint("anon-", i+1)}, Treatment: "green"})
 	}
 	_, err := f.store.ImportAssignments(ctx, in)
-	check(t, err)
+	testkit.NoError(t, err)
 	ann := experiment.Unit{Type: "user", ID: "ann"}
-	check(t, f.store.Alias(ctx, in.Rows[0].Unit, ann))
+	testkit.NoError(t, f.store.Alias(ctx, in.Rows[0].Unit, ann))
 	events := []experiment.Event{
 		{Type: "purchase", ItemsTotal: new(int64(1999)), Discounts: new(int64(200)), Currency: "EUR", Order: "A1"},
 		{Type: "purchase", ItemsTotal: new(int64(-500)), Currency: "EUR", Order: "A1"},
@@ -175,7 +169,7 @@ func (f *service) seedData(t *testing.T) {
 		events[i].ID, events[i].Unit, events[i].OccurredAt = experiment.EventID{byte(i + 1)}, ann, began.Add(time.Duration(i+1)*time.Hour)
 	}
 	_, err = f.store.Record(ctx, events)
-	check(t, err)
+	testkit.NoError(t, err)
 }
 
 func sampleDefinition() experiment.Definition {
@@ -314,10 +308,10 @@ func newBrowser(t *testing.T, api *service, change ...func(*console.Options)) *b
 	sessions, err := session.Open(t.Context(), session.Options{
 		Secret: []byte("secret"), File: filepath.Join(t.TempDir(), "sign-outs"), Peers: func() []pgcluster.Member { return nil }, Now: time.Now, Logger: testLogger(t),
 	})
-	check(t, err)
+	testkit.NoError(t, err)
 	ended := make(chan error)
 	go func() { ended <- sessions.Run(t.Context()) }()
-	t.Cleanup(func() { check(t, <-ended) })
+	t.Cleanup(func() { testkit.NoError(t, <-ended) })
 	o := console.Options{Tokens: api.tokens, Sessions: sessions, Transport: unreachableTransport{}, Now: func() time.Time { return began.Add(50 * time.Hour) }, Logger: testLogger(t)}
 	for _, f := range change {
 		f(&o)

@@ -24,6 +24,7 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/internal/access"
 	"github.com/xpd-platform/xpd/internal/poll"
+	"github.com/xpd-platform/xpd/internal/testkit"
 )
 
 const applicationToken = "xpd_application"
@@ -32,10 +33,10 @@ const applicationToken = "xpd_application"
 func withApplicationTokens(t *testing.T) func(*api.Options) {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "tokens")
-	check(t, os.WriteFile(file, fmt.Appendf(nil, "eva viewer sha256:%x\napp assign,ingest sha256:%x\nweb page sha256:%x\n",
+	testkit.NoError(t, os.WriteFile(file, fmt.Appendf(nil, "eva viewer sha256:%x\napp assign,ingest sha256:%x\nweb page sha256:%x\n",
 		sha256.Sum256([]byte(goodToken)), sha256.Sum256([]byte(applicationToken)), sha256.Sum256([]byte(pageToken))), 0o600))
 	tokens, err := access.Open(file, testLogger(t))
-	check(t, err)
+	testkit.NoError(t, err)
 	return func(o *api.Options) {
 		o.Guard = access.New(access.Options{Tokens: tokens, Logger: o.Logger, Registry: o.Registry})
 	}
@@ -85,14 +86,14 @@ func testSnippet(t *testing.T, sdk string, secure bool) {
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 	defer cancel()
 	_, err := api.store.CreateLayer(ctx, experiment.Layer{Key: "all", UnitType: unit.Type})
-	check(t, err)
+	testkit.NoError(t, err)
 	api.startExperiment(t, experiment.Definition{
 		Key: "banner", Layer: "all", Slots: []experiment.SlotRange{{From: 0, To: experiment.SlotCount}}, Eligible: `vip && age > 0 && size(tags) > 0 && attributes["a.b"] != ""`,
 		Treatments: []experiment.Treatment{{Key: "none", Control: true}, {Key: "small"}, {Key: "large", Weight: 1}},
 		Metrics:    []experiment.Metric{{Key: "returns", Kind: experiment.MetricCount, Event: "return", Guardrail: true}, goal},
 	})
 	_, err = api.store.Decide(ctx, experiment.Question{Unit: unit, Experiments: []string{}, Attributes: map[string]any{"vip": false, "age": 0.5, "tags": []any{}}})
-	check(t, err)
+	testkit.NoError(t, err)
 	api.awaitNames(t, "vip", "age", "tags")
 
 	b, dir := newBrowser(t, api), t.TempDir()
@@ -101,7 +102,7 @@ func testSnippet(t *testing.T, sdk string, secure bool) {
 	if secure {
 		server.StartTLS()
 		b.signIn(goodToken)
-		check(t, os.WriteFile(filepath.Join(dir, "ca.crt"), pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw}), 0o600))
+		testkit.NoError(t, os.WriteFile(filepath.Join(dir, "ca.crt"), pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw}), 0o600))
 	} else {
 		server.Start()
 	}
@@ -150,20 +151,20 @@ func runSnippet(ctx context.Context, t *testing.T, page, caFile string) string {
 		}
 	}
 	checkout, err := filepath.Abs("..")
-	check(t, err)
+	testkit.NoError(t, err)
 	goMod, err := os.ReadFile("../go.mod")
-	check(t, err)
+	testkit.NoError(t, err)
 	goSum, err := os.ReadFile("../go.sum")
-	check(t, err)
+	testkit.NoError(t, err)
 	const module = "github.com/xpd-platform/xpd"
 	for name, text := range map[string]string{
 		file: extractSnippet(page, "code"), "go.sum": string(goSum),
 		"go.mod": strings.Replace(string(goMod), module, "example.com/app", 1) + fmt.Sprintf("\nrequire %s v0.0.0\nreplace %[1]s => %q\n", module, checkout),
 	} {
-		check(t, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600))
+		testkit.NoError(t, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600))
 	}
-	check(t, os.Mkdir(filepath.Join(dir, "node_modules"), 0o700))
-	check(t, os.Symlink(filepath.Join(checkout, "sdk/node"), filepath.Join(dir, "node_modules/xpd")))
+	testkit.NoError(t, os.Mkdir(filepath.Join(dir, "node_modules"), 0o700))
+	testkit.NoError(t, os.Symlink(filepath.Join(checkout, "sdk/node"), filepath.Join(dir, "node_modules/xpd")))
 
 	shell := exec.CommandContext(ctx, "sh", "-c", command)
 	shell.Dir, shell.WaitDelay = dir, time.Second
@@ -188,9 +189,9 @@ func clickSnippet(ctx context.Context, t *testing.T, url string) string {
 	t.Cleanup(cancel)
 	tab, cancel := chromedp.NewContext(ctx)
 	t.Cleanup(cancel)
-	check(t, chromedp.Do(tab, chromedp.Navigate(url)))
+	testkit.NoError(t, chromedp.Do(tab, chromedp.Navigate(url)))
 	var text string
-	check(t, poll.Until(tab, 50*time.Millisecond, func(tab context.Context) (_ bool, err error) {
+	testkit.NoError(t, poll.Until(tab, 50*time.Millisecond, func(tab context.Context) (_ bool, err error) {
 		text, err = chromedp.Run(tab, chromedp.Evaluate[string](`(b => b.onclick ? (b.click(), b.textContent) : "")(document.querySelector("button"))`))
 		return text != "", err
 	}))

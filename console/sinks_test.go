@@ -15,6 +15,7 @@ import (
 
 	"github.com/xpd-platform/xpd/api"
 	"github.com/xpd-platform/xpd/internal/access"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/pipeline"
 	sinkapi "github.com/xpd-platform/xpd/pipeline/httpapi"
 	"github.com/xpd-platform/xpd/pipeline/outbox"
@@ -79,9 +80,9 @@ func TestSinks(t *testing.T) {
 func TestSinks_offersChangesOnlyToDBAs(t *testing.T) {
 	t.Parallel()
 	file := filepath.Join(t.TempDir(), "tokens")
-	check(t, os.WriteFile(file, fmt.Appendf(nil, "eva experimenter sha256:%x\ndan dba sha256:%x\n", sha256.Sum256([]byte("eva")), sha256.Sum256([]byte("dan"))), 0o600))
+	testkit.NoError(t, os.WriteFile(file, fmt.Appendf(nil, "eva experimenter sha256:%x\ndan dba sha256:%x\n", sha256.Sum256([]byte("eva")), sha256.Sum256([]byte("dan"))), 0o600))
 	tokens, err := access.Open(file, testLogger(t))
-	check(t, err)
+	testkit.NoError(t, err)
 	f := newServiceWithSinks(t, func(o *api.Options) {
 		o.Guard = access.New(access.Options{Tokens: tokens, Logger: o.Logger, Registry: o.Registry})
 	})

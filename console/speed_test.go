@@ -15,6 +15,7 @@ import (
 	"github.com/xpd-platform/xpd/api/apitest"
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/internal/pgtest"
+	"github.com/xpd-platform/xpd/internal/testkit"
 )
 
 // These are the limits for a page's median response time and for its size in bytes.
@@ -141,7 +142,7 @@ func (b bench) awaitResult(path string) {
 
 func (b bench) exec(sql string, args ...any) {
 	_, err := b.pool.Exec(b.t.Context(), sql, args...)
-	check(b.t, err)
+	testkit.NoError(b.t, err)
 }
 
 // createExperiments creates n experiments, each in its own layer. A fifth of them are running, and the others have stopped. It creates
@@ -149,7 +150,7 @@ func (b bench) exec(sql string, args ...any) {
 func (b bench) createExperiments(n int) {
 	ctx := b.t.Context()
 	_, err := b.api.Targets().PutDomain(ctx, experiment.Domain{Key: experiment.EveryoneDomain, Holdout: 500}, 0)
-	check(b.t, err)
+	testkit.NoError(b.t, err)
 	metrics := []experiment.Metric{
 		{Key: "buyers", Name: "Buyers", Kind: experiment.MetricConversion, Event: "purchase"}, {Key: "sales", Name: "Sales", Kind: experiment.MetricSales, Event: "purchase"},
 	}
@@ -158,12 +159,12 @@ func (b bench) createExperiments(n int) {
 		d.Name, d.Owner, d.Description = "The name of "+key, "Team 3", "Whether more people buy if the page tells them early what shipping costs."
 		d.Slots, d.Treatments[1].Name, d.Treatments[1].Values = []experiment.SlotRange{{To: 5000}}, "The new one", map[string]experiment.Value{key: experiment.IntValue(1)}
 		_, err = b.store.ReviseExperiment(ctx, d, 0)
-		if check(b.t, err); i == 1 {
+		if testkit.NoError(b.t, err); i == 1 {
 			_, err = b.store.MoveExperiment(ctx, key, experiment.StateStopped, 0)
-			check(b.t, err)
+			testkit.NoError(b.t, err)
 		}
 		_, err = b.api.Reports().Gist(ctx, key)
-		check(b.t, err)
+		testkit.NoError(b.t, err)
 	}
 	b.exec(fmt.Sprintf(`
 CREATE TABLE copy AS

@@ -11,6 +11,7 @@ import (
 	"github.com/chromedp/chromedp"
 
 	"github.com/xpd-platform/xpd/internal/poll"
+	"github.com/xpd-platform/xpd/internal/testkit"
 )
 
 // Only a real browser applies SameSite and the Content Security Policy to the round trip through the provider's site. Chromium sends
@@ -21,7 +22,7 @@ func TestSSO_inChromium(t *testing.T) {
 	server := httptest.NewServer(newSSOBrowser(t, newSSOService(t), newMockProvider(t, httptest.NewServer)).h)
 	defer server.Close()
 	for _, host := range []string{"localhost", "xpd.test"} {
-		check(t, chromedp.Do(ctx,
+		testkit.NoError(t, chromedp.Do(ctx,
 			chromedp.Navigate(strings.Replace(server.URL, "127.0.0.1", host, 1)+"/console/static/icon.svg"),
 			awaitScript(t, `location.href = "/console/flags", true`),
 			// The first page reloads itself once to learn the time zone, which can cancel a click.

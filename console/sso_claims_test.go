@@ -7,6 +7,7 @@ import (
 
 	"github.com/xpd-platform/xpd/console"
 	"github.com/xpd-platform/xpd/internal/openid"
+	"github.com/xpd-platform/xpd/internal/testkit"
 )
 
 func TestSSO_providerClaims(t *testing.T) {
@@ -40,7 +41,7 @@ func TestSSO_providerClaims(t *testing.T) {
 			b := newSSOBrowser(t, api, newMockProvider(t, httptest.NewServer), func(o *openid.Options, _ *console.Options) {
 				var err error
 				o.RequiredClaims, err = openid.ParseRequiredClaims(c.required)
-				check(t, err)
+				testkit.NoError(t, err)
 			})
 			b.provider.set(func(p *mockProvider) {
 				if p.idClaims, p.accessClaims = c.idClaims, c.accessClaims; c.userInfo != nil {

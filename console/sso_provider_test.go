@@ -19,6 +19,8 @@ import (
 	"github.com/coreos/go-oidc/v3/oidc"
 	"github.com/coreos/go-oidc/v3/oidc/oidctest"
 	"golang.org/x/oauth2"
+
+	"github.com/xpd-platform/xpd/internal/testkit"
 )
 
 const (
@@ -49,7 +51,7 @@ type mockProvider struct {
 func newSigningKey(t *testing.T) *ecdsa.PrivateKey {
 	t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	check(t, err)
+	testkit.NoError(t, err)
 	return key
 }
 

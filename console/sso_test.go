@@ -18,6 +18,7 @@ import (
 	"github.com/xpd-platform/xpd/console"
 	"github.com/xpd-platform/xpd/internal/access"
 	"github.com/xpd-platform/xpd/internal/openid"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
@@ -50,12 +51,12 @@ func newSSOBrowser(t *testing.T, api *service, p *mockProvider, change ...func(*
 		var err error
 		o.Logger = slog.New(slog.NewTextHandler(b.log, nil))
 		o.GroupRoles, err = access.ParseGroupRoles([]string{"growth=experimenter", "analysts=viewer", "cn=dba,dc=shop=dba", "robots=metrics"})
-		check(t, err)
+		testkit.NoError(t, err)
 		for _, f := range change {
 			f(&b.options, o)
 		}
 		o.OIDC, err = openid.New(b.options)
-		check(t, err)
+		testkit.NoError(t, err)
 	})
 	b.writeSecret(mockClientSecret)
 	return b
@@ -63,7 +64,7 @@ func newSSOBrowser(t *testing.T, api *service, p *mockProvider, change ...func(*
 
 func (b ssoBrowser) writeSecret(secret string) {
 	b.t.Helper()
-	check(b.t, os.WriteFile(b.options.CredentialsFile, []byte(openid.SecretName+" = "+secret), 0o600))
+	testkit.NoError(b.t, os.WriteFile(b.options.CredentialsFile, []byte(openid.SecretName+" = "+secret), 0o600))
 }
 
 // clone returns another browser with the same cookies.
@@ -187,7 +188,7 @@ func TestSSO_refusesWrongCallbacks(t *testing.T) {
 	const unknown = "began in another browser"
 	withParam := func(callback, name, value string) string {
 		u, err := url.Parse(callback)
-		check(t, err)
+		testkit.NoError(t, err)
 		query := u.Query()
 		query.Set(name, strings.ReplaceAll(value, "$old", query.Get(name)))
 		return u.Path + "?" + query.Encode()
@@ -200,7 +201,7 @@ func TestSSO_refusesWrongCallbacks(t *testing.T) {
 
 	// PKCE makes the code of one sign-in useless in another.
 	stolen, err := url.Parse(b.clone().beginSSO(""))
-	check(t, err)
+	testkit.NoError(t, err)
 	b.wantRefused(b.get(withParam(b.beginSSO(""), "code", stolen.Query().Get("code"))), "rejected the authorization code")
 
 	callback := b.beginSSO("")
@@ -367,7 +368,7 @@ func TestSSO_privateCA(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "ca.crt")
 	b = newSSOBrowser(t, api, p, func(o *openid.Options, _ *console.Options) { o.CAFile = file })
 	b.wantRefused(b.get("/console/sign-in/oidc"), "cannot be loaded")
-	check(t, os.WriteFile(file, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: p.Certificate().Raw}), 0o600))
+	testkit.NoError(t, os.WriteFile(file, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: p.Certificate().Raw}), 0o600))
 	p.set(func(p *mockProvider) {
 		p.idClaims, p.userInfo = claims{"groups": nil}, claims{"sub": "1", "groups": "growth"}
 	})
@@ -386,7 +387,7 @@ func TestSSO_behindLoadBalancer(t *testing.T) {
 	}
 	// The load balancer terminates TLS and changes the host.
 	to, err := url.Parse(b.get(moved).Header().Get("Location"))
-	check(t, err)
+	testkit.NoError(t, err)
 	if q := to.Query(); q.Get("redirect_uri") != origin+"/console/sign-in/oidc/callback" || q.Get("scope") != "openid email profile groups" {
 		t.Fatalf("the authorization request is %s", to)
 	}

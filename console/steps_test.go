@@ -8,13 +8,14 @@ import (
 
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/testkit"
 )
 
 // createDraft creates a draft in a layer of its own, with the treatments old and new.
 func (s shop) createDraft(t *testing.T, key, domain string, change func(*experiment.Definition)) {
 	t.Helper()
 	_, err := s.store.CreateLayer(t.Context(), experiment.Layer{Key: key, UnitType: "user", Domain: domain})
-	check(t, err)
+	testkit.NoError(t, err)
 	d := experiment.Definition{
 		Key: key, Layer: key, Slots: []experiment.SlotRange{{From: 0, To: 1000}},
 		Treatments: []experiment.Treatment{{Key: "old", Control: true, Weight: 1}, {Key: "new", Weight: 1}},
@@ -23,17 +24,17 @@ func (s shop) createDraft(t *testing.T, key, domain string, change func(*experim
 		change(&d)
 	}
 	_, err = s.store.CreateExperiment(t.Context(), d)
-	check(t, err)
+	testkit.NoError(t, err)
 }
 
 func (s shop) applySteps(t *testing.T, key string, steps ...client.Step) client.Experiment {
 	t.Helper()
 	for _, step := range steps {
 		_, err := s.api.MoveExperiment(t.Context(), key, step, 0)
-		check(t, err)
+		testkit.NoError(t, err)
 	}
 	e, err := s.api.Experiment(t.Context(), key)
-	check(t, err)
+	testkit.NoError(t, err)
 	return e
 }
 
@@ -45,7 +46,7 @@ func TestArchive_namesTheShippedTreatment(t *testing.T) {
 	s.applySteps(t, "done", client.Stop)
 	checkOmits(t, s.readPageText(page), warning)
 	_, err := s.api.StopExperiment(t.Context(), "done", experiment.Outcome{Ship: "new"}, 0)
-	check(t, err)
+	testkit.NoError(t, err)
 	checkContains(t, s.readPageText(page), warning)
 }
 
@@ -89,7 +90,7 @@ func TestShipping(t *testing.T) {
 	const page, stop = "/console/experiments/price", "/console/experiments/price/steps/stop"
 	s := newShop(t)
 	_, err := s.store.PutDomain(t.Context(), experiment.Domain{Key: "half", Parent: "everyone", Slots: []experiment.SlotRange{{From: 0, To: 5000}}}, 0)
-	check(t, err)
+	testkit.NoError(t, err)
 	s.createDraft(t, "price", "half", func(d *experiment.Definition) { d.Eligible = `country == "DE"` })
 	s.applySteps(t, "price", client.Start)
 	checkContains(t, s.readPageText(stop), `country == "DE"`, "outside the domain half")
@@ -128,7 +129,7 @@ func TestOutcomeNotice(t *testing.T) {
 		s.createDraft(t, key, "", nil)
 		s.applySteps(t, key, client.Start)
 		_, err := s.api.StopExperiment(t.Context(), key, c.outcome, 0)
-		check(t, err)
+		testkit.NoError(t, err)
 		s.applySteps(t, key, client.SwitchOff)
 		checkContains(t, s.readPageText("/console/experiments?q="+key), "switched off")
 		checkOmits(t, s.readPageText(page), claims...)
@@ -146,10 +147,10 @@ func TestSteps_withApproval(t *testing.T) {
 	_, err := s.store.PutDomain(t.Context(), experiment.Domain{
 		Key: "money", Parent: "everyone", Slots: []experiment.SlotRange{{From: 0, To: 5000}}, SecondPerson: true, Values: price,
 	}, 0)
-	check(t, err)
+	testkit.NoError(t, err)
 	s.createDraft(t, "outside", "", func(d *experiment.Definition) { d.Treatments[1].Values = price })
 	_, err = s.store.StepExperiment(t.Context(), "outside", experiment.Step{SwitchOff: true}, 0)
-	check(t, err)
+	testkit.NoError(t, err)
 	s.browser = s.signInAs(t, "experimenter")
 	checkContains(t, s.readPageText(page), "sets the parameter price , which requires approval in the domain money", "uses purchase conversion", "Approve version 2")
 
@@ -165,7 +166,7 @@ func TestSwitchOn_namesTheShippedTreatment(t *testing.T) {
 	s.createDraft(t, "price", "", nil)
 	s.applySteps(t, "price", client.Start, client.SwitchOff)
 	_, err := s.api.StopExperiment(t.Context(), "price", experiment.Outcome{Ship: "new"}, 0)
-	check(t, err)
+	testkit.NoError(t, err)
 	page := s.readPageText("/console/experiments/price/steps/switch-on")
 	checkContains(t, page, "ships new to everyone")
 	checkOmits(t, page, "its previous treatment")
@@ -180,14 +181,14 @@ func TestSteps_warnAboutDependentExperiments(t *testing.T) {
 	s.applySteps(t, "gift", client.Start)
 	s.applySteps(t, "upsell", client.Start)
 	shipped, err := s.api.StopExperiment(t.Context(), "gift", experiment.Outcome{Ship: "new"}, 0)
-	check(t, err)
+	testkit.NoError(t, err)
 	checkOmits(t, strings.Join(shipped.Warnings, "\n"), warning)
 	_, err = s.api.StopExperiment(t.Context(), "upsell", experiment.Outcome{Ship: "new", TestedAudience: true}, 0)
-	check(t, err)
+	testkit.NoError(t, err)
 	for _, step := range []string{"archive", "switch-off"} {
 		checkContains(t, s.readPageText("/console/experiments/gift/steps/"+step), warning)
 	}
 	archived, err := s.api.MoveExperiment(t.Context(), "gift", client.Archive, 0)
-	check(t, err)
+	testkit.NoError(t, err)
 	checkContains(t, strings.Join(archived.Warnings, "\n"), warning)
 }

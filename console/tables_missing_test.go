@@ -10,6 +10,7 @@ import (
 
 	"github.com/xpd-platform/xpd/api/apitest"
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/testkit"
 )
 
 func TestDownloads_nameMissingMonths(t *testing.T) {
@@ -24,7 +25,7 @@ func TestDownloads_nameMissingMonths(t *testing.T) {
 			s.recordProperty(t, at, "device", "phone", slices.Concat(s.exposeUsers(t, "late", "old", at, 200, 30), s.exposeUsers(t, "late", "new", at, 200, 40)))
 			if isIncomplete {
 				_, err := pool.Exec(t.Context(), `INSERT INTO moved_month VALUES ($1, now(), 1, 0)`, month)
-				check(t, err)
+				testkit.NoError(t, err)
 			}
 			const page = "/console/experiments/late"
 			for _, path := range []string{
@@ -57,9 +58,9 @@ func (s shop) downloadRows(t *testing.T, path string) [][]string {
 		return rows
 	}
 	book, err := excelize.OpenReader(body)
-	check(t, err)
+	testkit.NoError(t, err)
 	rows, err := book.GetRows("Sheet1")
-	check(t, err)
-	check(t, book.Close())
+	testkit.NoError(t, err)
+	testkit.NoError(t, book.Close())
 	return rows
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/testkit"
 )
 
 func TestChangedVerdict(t *testing.T) {
@@ -15,7 +16,7 @@ func TestChangedVerdict(t *testing.T) {
 	owner, outsider := s, s
 	owner.browser, outsider.browser = s.signInAs(t, "owner:search"), s.signInAs(t, "")
 	link, err := s.store.Links().Share(t.Context(), experiment.Link{Experiment: "mine", ExpiresAt: time.Now().Add(time.Hour)})
-	check(t, err)
+	testkit.NoError(t, err)
 	shared := "/console/shared?link=" + link.Secret
 	control := s.exposeUsers(t, "mine", "old", daysAgo(1), 600, 60)
 	s.exposeUsers(t, "mine", "new", daysAgo(1), 600, 300)

@@ -15,6 +15,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/report/content"
 )
 
@@ -41,11 +42,11 @@ func (s shop) readViews(t *testing.T, key string) (v views) {
 	var err error
 	var text, days strings.Builder
 	v.report, err = s.api.Report(t.Context(), key)
-	check(t, err)
-	check(t, v.report.WriteText(&text))
+	testkit.NoError(t, err)
+	testkit.NoError(t, v.report.WriteText(&text))
 	v.history, err = s.api.Reports().History(t.Context(), key, content.HistoryQuery{})
-	check(t, err)
-	check(t, v.history.WriteText(&days))
+	testkit.NoError(t, err)
+	testkit.NoError(t, v.history.WriteText(&days))
 	v.text, v.days = normalizeText(text.String()), normalizeText(days.String())
 	v.page, v.pageOfDays = s.readPageText("/console/experiments/"+key+"?part=1&wait=1"), s.readPageText("/console/experiments/"+key+"/history?wait=1")
 	return v
@@ -77,7 +78,7 @@ func checkOmits(t *testing.T, text string, unwanted ...string) {
 func (s shop) importEvents(t *testing.T, events ...experiment.Event) {
 	t.Helper()
 	_, err := s.store.ImportEvents(t.Context(), events)
-	check(t, err)
+	testkit.NoError(t, err)
 }
 
 // exposeUsers exposes the given number of users to a treatment. The first buyers of these users each spend 10 to 16 EUR.
@@ -145,9 +146,9 @@ func checkViewsAgree(t *testing.T, s shop) {
 	s.importEvents(t, events...)
 	v := s.readViews(t, "all")
 	var file strings.Builder
-	check(t, v.history.WriteSheet(&file))
+	testkit.NoError(t, v.history.WriteSheet(&file))
 	rows, err := csv.NewReader(strings.NewReader(file.String())).ReadAll()
-	check(t, err)
+	testkit.NoError(t, err)
 	compared := 0
 	for _, whole := range v.report.Metrics {
 		pageOfDays := s.readPageText("/console/experiments/all/history?metric=" + whole.Metric)
@@ -187,9 +188,9 @@ func checkViewsAgree(t *testing.T, s shop) {
 		checkContains(t, text, "CUPED-adjusted for the 7 days before exposure", "the differences and lifts are adjusted", "0.95 quantile", "units capped at 15.00 EUR per purchase", "cancelled or refunded in full")
 	}
 	plan, err := s.api.Reports().Power(t.Context(), content.PowerQuery{Experiment: "all", Metric: "sales", Lift: 0.1})
-	check(t, err)
+	testkit.NoError(t, err)
 	var text strings.Builder
-	check(t, plan.WriteText(&text))
+	testkit.NoError(t, plan.WriteText(&text))
 	checkContains(t, normalizeText(text.String()), "a control mean of "+v.report.Metrics[1].Scale(v.report.Method).Value(v.report.Metrics[1].Results[0].Value))
 }
 
@@ -230,7 +231,7 @@ func checkViewsAfterNewWeights(t *testing.T, s shop) {
 	s.exposeUsers(t, "weights", "new", daysAgo(4), 2000, 560)
 	d.Treatments = []experiment.Treatment{{Key: "old", Control: true, Weight: 1}, {Key: "new", Weight: 8}, {Key: "late", Weight: 1}}
 	_, err := s.store.ReviseExperiment(t.Context(), d, 0)
-	check(t, err)
+	testkit.NoError(t, err)
 	s.exposeUsers(t, "weights", "old", daysAgo(2), 1000, 40)
 	s.exposeUsers(t, "weights", "new", daysAgo(2), 8000, 400)
 	s.exposeUsers(t, "weights", "late", daysAgo(2), 1000, 40)
@@ -250,13 +251,13 @@ func checkViewsBeforeTheHorizon(t *testing.T, s shop) {
 	d := s.startInOwnLayer(t, "horizon")
 	d.FixedHorizon = true
 	_, err := s.store.ReviseExperiment(t.Context(), d, 0)
-	check(t, err)
+	testkit.NoError(t, err)
 	s.exposeUsers(t, "horizon", "old", daysAgo(3), 500, 50)
 	s.exposeUsers(t, "horizon", "new", daysAgo(3), 500, 150)
 	v := s.readViews(t, "horizon")
 	checkOmits(t, v.text+v.days+v.page+v.pageOfDays, "+200 %", "0.0001", "above 0", ">99")
 	_, err = s.store.MoveExperiment(t.Context(), "horizon", experiment.StateStopped, 0)
-	check(t, err)
+	testkit.NoError(t, err)
 	checkContains(t, s.readViews(t, "horizon").page, "✓ new beats old", "new is the winner.", "+200 %", "p < 0.0001 >99 %")
 }
 
@@ -294,7 +295,7 @@ func checkViewsOfAnEarlierRun(t *testing.T, s shop) {
 	s.exposeUsers(t, "runs", "old", daysAgo(2), 500, 50)
 	s.exposeUsers(t, "runs", "new", daysAgo(2), 500, 150)
 	_, err := s.store.StepExperiment(t.Context(), "runs", experiment.Step{NewRun: true}, 0)
-	check(t, err)
+	testkit.NoError(t, err)
 	checkContains(t, s.readPageText("/console/experiments/runs?wait=1"), "Run 1 Run 2", "no unit has been exposed to its treatment")
 	checkContains(t, s.readPageText("/console/experiments/runs?wait=1&run=1"), "results of run 1, which has ended", "✓ new beats old on conversion: 30 % vs 10 %", "new is the winner.")
 	checkContains(t, s.readPageText("/console/experiments/runs/history?run=1"), "+200 %")

@@ -12,17 +12,11 @@ import (
 
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/recommend"
 )
 
 var today = time.Date(2026, 5, 4, 8, 0, 0, 0, time.UTC)
-
-func must(t testing.TB, err error) { //nolint:thelper // as in all tests here
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
 
 func checkEqual[T any](t *testing.T, what string, got, want T) {
 	t.Helper()
@@ -45,7 +39,7 @@ func newPurchases(items ...string) []recommend.Deed {
 func gatherData(tb testing.TB, s client.ModelSettings, l recommend.Limits, people [][]recommend.Deed) *recommend.Data {
 	tb.Helper()
 	s, err := recommend.Complete("any", s)
-	must(tb, err)
+	testkit.NoError(tb, err)
 	g := recommend.NewGatherer(s, l)
 	for _, deeds := range people {
 		for _, d := range deeds {
@@ -60,11 +54,11 @@ func gatherData(tb testing.TB, s client.ModelSettings, l recommend.Limits, peopl
 func trainAndReload(tb testing.TB, data *recommend.Data) (*recommend.Model, client.ModelVersion) {
 	tb.Helper()
 	m, v, err := recommend.Train(data, recommend.Watcher{Step: func(string) {}, GoOn: func() error { return nil }})
-	must(tb, err)
+	testkit.NoError(tb, err)
 	stored, err := m.Encode()
-	must(tb, err)
+	testkit.NoError(tb, err)
 	m, err = recommend.Decode(stored)
-	must(tb, err)
+	testkit.NoError(tb, err)
 	return m, v
 }
 
@@ -199,7 +193,7 @@ func TestDecode_refusesTruncatedModel(t *testing.T) {
 	t.Parallel()
 	m, _ := trainModel(t, client.ModelSettings{Kind: client.ModelALS}, newGroceryHistories())
 	stored, err := m.Encode()
-	must(t, err)
+	testkit.NoError(t, err)
 	if _, err := recommend.Decode(stored[:len(stored)-1]); err == nil {
 		t.Error("Decode accepted a truncated model")
 	}

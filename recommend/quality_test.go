@@ -106,14 +106,14 @@ func readBaskets(t *testing.T) [][]string {
 		path = testkit.PublicData(t, "groceries.csv.gz")
 	}
 	file, err := os.Open(path)
-	must(t, err)
+	testkit.NoError(t, err)
 	defer file.Close()
 	text, err := gzip.NewReader(file)
-	must(t, err)
+	testkit.NoError(t, err)
 	lines := csv.NewReader(text)
 	lines.FieldsPerRecord = -1
 	baskets, err := lines.ReadAll()
-	must(t, err)
+	testkit.NoError(t, err)
 	return baskets
 }
 

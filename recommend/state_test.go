@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/recommend"
 )
 
@@ -26,29 +27,29 @@ func TestState(t *testing.T) {
 		}
 	}
 	s.Apply(client.ModelSettings{Every: "6h"})
-	must(t, s.Begin("a", now))
-	must(t, s.Begin("b", now)) // The next primary starts another training.
+	testkit.NoError(t, s.Begin("a", now))
+	testkit.NoError(t, s.Begin("b", now)) // The next primary starts another training.
 	expectSuperseded(s.TakeOver("a", client.ModelVersion{}, now))
 	expectSuperseded(s.Fail("a", "lost", now))
-	must(t, s.TakeOver("b", client.ModelVersion{}, now))
-	must(t, s.TakeOver("b", client.ModelVersion{}, now)) // The call is retried because its response was lost.
+	testkit.NoError(t, s.TakeOver("b", client.ModelVersion{}, now))
+	testkit.NoError(t, s.TakeOver("b", client.ModelVersion{}, now)) // The call is retried because its response was lost.
 	s.Apply(client.ModelSettings{Every: "6h"})
 	expectState("serving", false, "b", "", "")
 	expectSuperseded(s.Begin("early", now))
 
 	now = now.Add(6 * time.Hour)
-	must(t, s.Begin("c", now))
-	must(t, s.Fail("c", "no events", now))
+	testkit.NoError(t, s.Begin("c", now))
+	testkit.NoError(t, s.Fail("c", "no events", now))
 	expectState("failing", false, "b", "", "")
 	now = now.Add(time.Minute)
-	must(t, s.Begin("d", now))
+	testkit.NoError(t, s.Begin("d", now))
 	s.Ask() // Request another training, because d may have missed recent events.
-	must(t, s.TakeOver("d", client.ModelVersion{}, now))
+	testkit.NoError(t, s.TakeOver("d", client.ModelVersion{}, now))
 	expectState("training", true, "d", "b", "")
 
-	must(t, s.Begin("e", now))
-	must(t, s.Serve(1))
-	must(t, s.Serve(1))
+	testkit.NoError(t, s.Begin("e", now))
+	testkit.NoError(t, s.Serve(1))
+	testkit.NoError(t, s.Serve(1))
 	expectSuperseded(s.TakeOver("e", client.ModelVersion{}, now))
 	now = now.AddDate(1, 0, 0)
 	expectState("held", false, "b", "d", "")
@@ -57,11 +58,11 @@ func TestState(t *testing.T) {
 	}
 
 	s.Ask()
-	must(t, s.Begin("f", now))
+	testkit.NoError(t, s.Begin("f", now))
 	s.Apply(client.ModelSettings{Every: "never", Days: 10})
 	expectSuperseded(s.Progress("f", "counts"))
-	must(t, s.Begin("g", now))
-	must(t, s.TakeOver("g", client.ModelVersion{}, now))
+	testkit.NoError(t, s.Begin("g", now))
+	testkit.NoError(t, s.TakeOver("g", client.ModelVersion{}, now))
 	now = now.AddDate(1, 0, 0)
 	expectState("serving", false, "g", "b", "") // The rollback target is b, which was serving, and not the abandoned d.
 	checkEqual(t, "version", s.Serving.Version, 3)
@@ -72,11 +73,11 @@ func TestState_Apply_trainsOnlyForAReason(t *testing.T) {
 	var s recommend.State
 	now := time.Unix(1_800_000_000, 0)
 	s.Apply(client.ModelSettings{Every: "6h"})
-	must(t, s.Begin("a", now))
-	must(t, s.Fail("a", "no events", now))
+	testkit.NoError(t, s.Begin("a", now))
+	testkit.NoError(t, s.Fail("a", "no events", now))
 	s.Apply(client.ModelSettings{Every: "6h"})
-	must(t, s.Begin("b", now))
-	must(t, s.TakeOver("b", client.ModelVersion{}, now))
+	testkit.NoError(t, s.Begin("b", now))
+	testkit.NoError(t, s.TakeOver("b", client.ModelVersion{}, now))
 	s.Apply(client.ModelSettings{Every: "never"})
 	checkEqual(t, "due when frozen", s.Due(now.AddDate(1, 0, 0)), false)
 	s.Apply(client.ModelSettings{Every: "1h"})

@@ -11,6 +11,7 @@ import (
 
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/internal/pgtest"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/report"
 	"github.com/xpd-platform/xpd/report/content"
 )
@@ -20,20 +21,20 @@ const newerData = "Newer data exists"
 func (s *story) execSQL(sql string) {
 	s.t.Helper()
 	_, err := s.pool.Exec(s.t.Context(), sql)
-	s.must(err)
+	testkit.NoError(s.t, err)
 }
 
 // runKeeper runs the background tasks as if the latest change were some seconds old.
 func (s *story) runKeeper() {
 	s.t.Helper()
 	s.execSQL(`UPDATE input_change SET at = at - interval '5 seconds'`)
-	s.must(report.Keeper{DB: pgtest.DB{Pool: s.pool}, Experiments: s.Store, Reporter: s.Reporter, Logger: slog.New(slog.DiscardHandler)}.Step(s.t.Context()))
+	testkit.NoError(s.t, report.Keeper{DB: pgtest.DB{Pool: s.pool}, Experiments: s.Store, Reporter: s.Reporter, Logger: slog.New(slog.DiscardHandler)}.Step(s.t.Context()))
 }
 
 func (s *story) listSummary() content.Gist {
 	s.t.Helper()
 	list, err := s.Gists(s.t.Context())
-	if s.must(err); len(list.Gists) != 1 {
+	if testkit.NoError(s.t, err); len(list.Gists) != 1 {
 		s.t.Fatalf("the list has %d summaries, want 1", len(list.Gists))
 	}
 	return list.Gists[0]
@@ -56,14 +57,14 @@ func storeOnly(_ context.Context, _ pgx.Tx, store func() (experiment.ImportResul
 
 func (s *story) feedEvents(events ...experiment.Event) {
 	s.t.Helper()
-	s.must(s.Feeding().Events(s.t.Context(), events, storeOnly))
+	testkit.NoError(s.t, s.Feeding().Events(s.t.Context(), events, storeOnly))
 }
 
 func (s *story) feedAttribute(id, name, value string) {
 	s.t.Helper()
-	s.must(s.Feeding().NameAttributes(s.t.Context(), []string{name}))
+	testkit.NoError(s.t, s.Feeding().NameAttributes(s.t.Context(), []string{name}))
 	row := experiment.UnitAttributes{Unit: unit(id), Values: map[string]experiment.Value{name: experiment.StringValue(value)}}
-	s.must(s.Feeding().Attributes(s.t.Context(), []experiment.UnitAttributes{row}, storeOnly))
+	testkit.NoError(s.t, s.Feeding().Attributes(s.t.Context(), []experiment.UnitAttributes{row}, storeOnly))
 }
 
 func (s *story) purchaseBeforeStop(id string) experiment.Event {
@@ -110,7 +111,7 @@ func TestStoredReport_isDueAfterAChange(t *testing.T) {
 			t.Parallel()
 			s := newStoredStory(t)
 			s.expectOutdated(false)
-			s.must(tt.change(s, s.purchaseBeforeStop("a1-99")))
+			testkit.NoError(s.t, tt.change(s, s.purchaseBeforeStop("a1-99")))
 			s.expectReport("10/100 12/100", newerData)
 			s.expectOutdated(true)
 			s.runKeeper()
@@ -124,18 +125,18 @@ func TestStoredResults_sayThatNewerDataExists(t *testing.T) {
 	t.Parallel()
 	s, ctx := newStoredStory(t), t.Context()
 	_, err := s.PutDomain(ctx, experiment.Domain{Key: experiment.EveryoneDomain, Holdout: 3000}, 0)
-	s.must(err)
+	testkit.NoError(s.t, err)
 	s.advanceClock(time.Hour)
 	s.recordPurchases(s.now(), units("visitor", 20)...)
 	s.advanceClock(time.Hour)
 	expect := func(want bool) {
 		t.Helper()
 		history, err := s.History(ctx, "button", content.HistoryQuery{})
-		s.must(err)
+		testkit.NoError(s.t, err)
 		series, err := s.Series(ctx, content.SeriesQuery{})
-		s.must(err)
+		testkit.NoError(s.t, err)
 		holdout, err := s.Holdout(ctx, content.HoldoutQuery{Domain: experiment.EveryoneDomain})
-		s.must(err)
+		testkit.NoError(s.t, err)
 		for i, at := range []time.Time{history.NewerDataAt, series.NewerDataAt, holdout.NewerDataAt} {
 			if at.IsZero() == want {
 				t.Errorf("result %d has newer data at %v; want newer data: %t", i, at, want)
@@ -158,7 +159,7 @@ func TestStoredSeries_isDueAfterARestore(t *testing.T) {
 	expect := func(orders int64, isOutdated bool) {
 		t.Helper()
 		got, err := s.Series(t.Context(), content.SeriesQuery{By: content.ByMonth, From: "2025-03-01", To: "2025-05-01"})
-		if s.must(err); got.Points[0].Orders != orders || got.NewerDataAt.IsZero() == isOutdated {
+		if testkit.NoError(s.t, err); got.Points[0].Orders != orders || got.NewerDataAt.IsZero() == isOutdated {
 			t.Errorf("March has %d orders and newer data at %v, want %d and newer data: %t", got.Points[0].Orders, got.NewerDataAt, orders, isOutdated)
 		}
 	}
@@ -185,9 +186,9 @@ func TestStoredReport_ignoresChangesThatCannotAffectIt(t *testing.T) {
 	s.startInOwnLayer(t, experiment.Definition{Key: "banner", Treatments: s.d.Treatments})
 	rows := []experiment.ImportedAssignment{{Unit: unit("other"), Treatment: "a"}}
 	_, err := s.ImportAssignments(t.Context(), experiment.AssignmentImport{Experiment: "banner", UnitType: "user", Rows: rows})
-	s.must(err)
+	testkit.NoError(s.t, err)
 	s.expectOutdated(false)
-	s.must(s.VoidEvent(t.Context(), known.ID))
+	testkit.NoError(s.t, s.VoidEvent(t.Context(), known.ID))
 	s.expectOutdated(true)
 }
 
@@ -220,14 +221,14 @@ func TestSummary_followsARecomputation(t *testing.T) {
 			s := newStory(t, change)
 			s.simulateWave(100, 10, 12)
 			_, err := s.Gist(t.Context(), "button")
-			s.must(err)
+			testkit.NoError(s.t, err)
 			s.simulateWave(100, 10, 12)
 			if g := s.listSummary(); g.Units != 200 || !g.Stale(g.Version, nil, g.GeneratedAt) {
 				t.Errorf("before the recomputation, the summary is %+v, want a stale summary of 200 units", g)
 			}
-			s.must(s.RebuildSums(t.Context(), "button"))
+			testkit.NoError(s.t, s.RebuildSums(t.Context(), "button"))
 			r, err := s.ReportWith(t.Context(), "button", report.Settings{Afresh: true})
-			s.must(err)
+			testkit.NoError(s.t, err)
 			if g := s.listSummary(); g.Units != 400 || !g.At.Equal(r.Watermark) || !g.NewerDataAt.IsZero() {
 				t.Errorf("after the recomputation at %v, the summary is %+v", r.Watermark, g)
 			}
@@ -242,7 +243,7 @@ func TestSummary_hasTheAgeOfItsReport(t *testing.T) {
 	s.advanceClock(48 * time.Hour)
 	s.feedEvents(s.purchaseBeforeStop("a1-99"))
 	g, err := s.Gist(t.Context(), "button")
-	if s.must(err); !g.At.Equal(watermark) || g.NewerDataAt.IsZero() {
+	if testkit.NoError(s.t, err); !g.At.Equal(watermark) || g.NewerDataAt.IsZero() {
 		t.Errorf("the summary is as of %v with newer data at %v, want %v and newer data", g.At, g.NewerDataAt, watermark)
 	}
 }
@@ -255,7 +256,7 @@ func TestPrune_keepsTheChangesThatASummaryLacks(t *testing.T) {
 	s.execSQL(`UPDATE input_change SET at = at - interval '1 day'`)
 	s.runKeeper()
 	var changes int
-	s.must(s.pool.QueryRow(t.Context(), `SELECT count(*) FROM input_change`).Scan(&changes))
+	testkit.NoError(s.t, s.pool.QueryRow(t.Context(), `SELECT count(*) FROM input_change`).Scan(&changes))
 	if g := s.listSummary(); changes != 1 || g.NewerDataAt.IsZero() {
 		t.Errorf("%d changes remain and the summary has newer data at %v, want 1 change and newer data", changes, g.NewerDataAt)
 	}
@@ -267,11 +268,11 @@ func TestStoredBreakdown_dropsTheValueOfAnErasedUser(t *testing.T) {
 	s, ctx := newStoredStory(t), t.Context()
 	showsSecret := func() bool {
 		r, err := s.ReportWith(ctx, "button", report.Settings{By: "city"})
-		s.must(err)
+		testkit.NoError(s.t, err)
 		return slices.ContainsFunc(r.Segments, func(g content.Segment) bool { return g.Segment == secret })
 	}
 	storesSecret := func() (found bool) {
-		s.must(s.pool.QueryRow(ctx, `SELECT EXISTS (SELECT FROM report_result WHERE strpos(result::text, $1) > 0)`, secret).Scan(&found))
+		testkit.NoError(s.t, s.pool.QueryRow(ctx, `SELECT EXISTS (SELECT FROM report_result WHERE strpos(result::text, $1) > 0)`, secret).Scan(&found))
 		return found
 	}
 	s.feedAttribute("a1-1", "city", "Oslo")
@@ -283,7 +284,7 @@ func TestStoredBreakdown_dropsTheValueOfAnErasedUser(t *testing.T) {
 			t.Fatal("the breakdown lacks the value before the erasure")
 		}
 		_, err := s.ForgetUnit(ctx, unit(id))
-		if s.must(err); isRequested && showsSecret() {
+		if testkit.NoError(s.t, err); isRequested && showsSecret() {
 			t.Error("the breakdown shows the value after the erasure")
 		}
 		s.execSQL(`UPDATE report_result SET claimed_until = now() + interval '1 day' WHERE strpos(result::text, '` + secret + `') > 0`) // No refresh helps.

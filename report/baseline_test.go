@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/report"
 	"github.com/xpd-platform/xpd/report/content"
 )
@@ -15,7 +16,7 @@ func (s *story) readWithBaseline(baseline string) report.Report {
 	s.t.Helper()
 	want := s.readCurrentReport()
 	r, err := s.ReportWith(s.t.Context(), "button", report.Settings{Baseline: baseline})
-	s.must(err)
+	testkit.NoError(s.t, err)
 	if r.Answer != want.Answer || r.Winner != want.Winner || r.Metrics[0].Results[0].Comparison != nil || want.AgainstBaseline != nil {
 		s.t.Errorf("the baseline changed the report: %q, want %q", r.Answer, want.Answer)
 	}

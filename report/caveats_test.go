@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/report"
 	"github.com/xpd-platform/xpd/report/content"
 )
@@ -30,12 +31,12 @@ func TestOutlook_afterNewWeights(t *testing.T) {
 	s.revise(func(d *experiment.Definition) { d.Treatments[1].Weight = 9 })
 	s.recordPurchases(s.now(), slices.Concat(s.exposeNewUnits("a", 100)[:4], s.exposeNewUnits("b", 900)[:45])...)
 	r, err := s.ReportWith(t.Context(), "button", report.Settings{Outlook: true})
-	s.must(err)
+	testkit.NoError(s.t, err)
 	if seen := r.Outlook.Seen; math.Abs(seen.Value-0.25) > 1e-9 {
 		t.Errorf("the outlook has a lift of %v, want that of the table, 0.25", seen)
 	}
 	plan, err := s.Power(t.Context(), content.PowerQuery{Experiment: "button", Lift: 0.1})
-	s.must(err)
+	testkit.NoError(s.t, err)
 	if got, want := *plan.Question.Rate, r.Metrics[0].Results[0].Shown().Value; math.Abs(got-want) > 1e-9 {
 		t.Errorf("the power calculation takes %v for the control, want %v", got, want)
 	}
@@ -68,7 +69,7 @@ func TestBreakdown_warnsOfAPropertyThatCameLate(t *testing.T) {
 		s.advanceClock(time.Hour)
 		for property, warns := range map[string]bool{"payment": true, "coupon": true, "country": false, "device": false, "plan": true} {
 			r, err := s.ReportWith(s.t.Context(), "button", report.Settings{By: property})
-			s.must(err)
+			testkit.NoError(s.t, err)
 			if strings.Contains(strings.Join(r.Warnings, " "), property+" arrived with the outcome or after the exposure") != warns {
 				s.t.Errorf("by %s, the warnings are %q", property, r.Warnings)
 			}
@@ -84,7 +85,7 @@ func TestHoldout_saysWhatHappenedFirst(t *testing.T) {
 		s.advanceClock(day)
 		d.Key = experiment.EveryoneDomain
 		_, err := s.PutDomain(t.Context(), d, 0)
-		s.must(err)
+		testkit.NoError(s.t, err)
 		s.advanceClock(day)
 		var events []experiment.Event
 		for i, id := range units("visitor", 400) {
@@ -98,7 +99,7 @@ func TestHoldout_saysWhatHappenedFirst(t *testing.T) {
 	expectAnswer := func(from, answer string) {
 		t.Helper()
 		r, err := s.Holdout(t.Context(), content.HoldoutQuery{Domain: experiment.EveryoneDomain, From: from})
-		if s.must(err); !strings.HasPrefix(r.Answer, answer) {
+		if testkit.NoError(s.t, err); !strings.HasPrefix(r.Answer, answer) {
 			t.Errorf("from %s, the answer is %q, want %q", from, r.Answer, answer)
 		}
 	}
@@ -120,7 +121,7 @@ func TestLabels(t *testing.T) {
 	s.advanceClock(2 * day)
 	s.moveToState(experiment.StateStopped)
 	r, err := s.ReportWith(t.Context(), "button", report.Settings{Days: 1})
-	s.must(err)
+	testkit.NoError(s.t, err)
 	expectText(t, r, "(35 %). The goal metrics show the final analysis", "(day 1 is the first 24 hours) 1 a 11.4 %")
 	if got := r.Metrics[1].Caption("user"); got != "Share of users with an err" {
 		t.Errorf("the caption is %q", got)

@@ -8,6 +8,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/report"
 	"github.com/xpd-platform/xpd/report/content"
 )
@@ -27,7 +28,7 @@ func TestDateRange_selectsUnitsByTheirFirstExposure(t *testing.T) {
 		s.moveToState(experiment.StateStopped)
 		read := func(from, to time.Time) report.Report {
 			r, err := s.ReportWith(s.t.Context(), "button", report.Settings{DateRange: content.DateRange{From: from, To: to}, Days: 1, Baseline: "b"})
-			s.must(err)
+			testkit.NoError(s.t, err)
 			for _, m := range [][]report.Metric{r.Metrics, r.Days[0].Metrics, r.AgainstBaseline.Metrics} {
 				if c := m[0].Comparisons()[0]; c.Decided() || c.Likely.Defined || r.Find(m[0], *c) != content.Exploratory || r.Winner != "" || r.BeatControl != nil {
 					s.t.Errorf("the range from %v to %v has a verdict: %s %+v", from, to, r.Answer, c)
@@ -52,7 +53,7 @@ func TestDateRange_doesNotRevealAFixedHorizonTest(t *testing.T) {
 	s := newStory(t, func(d *experiment.Definition) { d.FixedHorizon = true })
 	s.simulateWave(100, 10, 50)
 	r, err := s.ReportWith(t.Context(), "button", report.Settings{DateRange: content.DateRange{To: s.now().Add(time.Second)}})
-	if s.must(err); r.Metrics[0].Results[1].Comparison.Withheld != content.NotYet {
+	if testkit.NoError(s.t, err); r.Metrics[0].Results[1].Comparison.Withheld != content.NotYet {
 		t.Errorf("the comparison is %+v, want it withheld", r.Metrics[0].Results[1].Comparison)
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/report/content"
 )
 
@@ -52,7 +53,7 @@ func TestFunnel_fasterTreatment(t *testing.T) {
 		// The range ends with the first day, when the early units have had their whole window, and the later units have not.
 		end := time.Date(2025, 6, 2, 0, 0, 0, 0, time.UTC)
 		r, err := s.ReportWith(s.t.Context(), "button", content.Settings{DateRange: content.DateRange{To: end}})
-		s.must(err)
+		testkit.NoError(s.t, err)
 		for _, result := range r.Metrics[0].Results {
 			if result.Units != 300 || !slices.Equal(result.Steps, []int64{100, 50}) {
 				s.t.Errorf("in the date range, %s has %d units and the steps %v", result.Treatment, result.Units, result.Steps)
@@ -60,7 +61,7 @@ func TestFunnel_fasterTreatment(t *testing.T) {
 		}
 
 		h, err := s.History(s.t.Context(), "button", content.HistoryQuery{})
-		s.must(err)
+		testkit.NoError(s.t, err)
 		var got []float64
 		for _, d := range h.Metrics[0].Days {
 			got = append(got, d.Results[0].Value.Value, d.Results[1].Value.Value)

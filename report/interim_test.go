@@ -65,9 +65,9 @@ func newStoryOn(t *testing.T, f fixture, change func(*experiment.Definition)) *s
 			return pgx.ConnectConfig(ctx, s.pool.Config().ConnConfig)
 		},
 	})
-	s.must(err)
+	testkit.NoError(s.t, err)
 	s.Reporter, err = report.New(report.Options{DB: db, Writer: db, Experiments: s.Store, Past: s.Store, Domains: s.Store, Now: s.now, StoreAbove: math.MaxInt64})
-	s.must(err)
+	testkit.NoError(s.t, err)
 	s.d = experiment.Definition{
 		Key: "button", Layer: "shop", Metrics: []experiment.Metric{newBoughtMetric()},
 		Treatments: []experiment.Treatment{{Key: "a", Control: true, Weight: 1}, {Key: "b", Weight: 1}},
@@ -76,7 +76,7 @@ func newStoryOn(t *testing.T, f fixture, change func(*experiment.Definition)) *s
 		change(&s.d)
 	}
 	_, err = s.CreateExperiment(t.Context(), s.d)
-	s.must(err)
+	testkit.NoError(s.t, err)
 	s.startExperiment(t)
 	s.advanceClock(time.Hour)
 	return s
@@ -112,17 +112,10 @@ func (s *story) now() time.Time {
 
 func (s *story) advanceClock(d time.Duration) { s.passed.Add(int64(d)) }
 
-func (s *story) must(err error) {
-	s.t.Helper()
-	if err != nil {
-		s.t.Fatal(err)
-	}
-}
-
 func (s *story) exec(sql string, args ...any) {
 	s.t.Helper()
 	_, err := s.pool.Exec(s.t.Context(), sql, args...)
-	s.must(err)
+	testkit.NoError(s.t, err)
 }
 
 func (s *story) revise(change func(*experiment.Definition)) {
@@ -131,7 +124,7 @@ func (s *story) revise(change func(*experiment.Definition)) {
 	s.d.Treatments = slices.Clone(s.d.Treatments)
 	change(&s.d)
 	_, err := s.ReviseExperiment(s.t.Context(), s.d, 0)
-	s.must(err)
+	testkit.NoError(s.t, err)
 	s.advanceClock(time.Minute)
 }
 
@@ -139,7 +132,7 @@ func (s *story) moveToState(to experiment.State) {
 	s.t.Helper()
 	s.advanceClock(time.Minute)
 	_, err := s.MoveExperiment(s.t.Context(), "button", to, 0)
-	s.must(err)
+	testkit.NoError(s.t, err)
 	s.advanceClock(time.Minute)
 }
 
@@ -340,7 +333,7 @@ func TestInterim_isEvaluatedOnce(t *testing.T) {
 		s.recordPurchases(began, a[100:200]...)
 		s.advanceClock(2 * time.Hour)
 		s.expectReport("100/1000 200/1000", "b beats a")
-		s.must(s.RebuildSums(s.t.Context(), "button"))
+		testkit.NoError(s.t, s.RebuildSums(s.t.Context(), "button"))
 		s.expectReport("200/1000 200/1000", "No winner yet")
 	})
 }

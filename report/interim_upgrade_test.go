@@ -10,6 +10,7 @@ import (
 
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/internal/pgtest"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/report"
 	"github.com/xpd-platform/xpd/report/content"
 )
@@ -18,7 +19,7 @@ import (
 func (s *story) reapplyMigration() {
 	s.t.Helper()
 	migration, err := os.ReadFile("../migrations/00024_interim_analyses.sql")
-	s.must(err)
+	testkit.NoError(s.t, err)
 	s.exec(`DROP TABLE interim_analysis, legacy_plan; ` + string(migration))
 	s.exec(`UPDATE legacy_plan SET upgraded_at = $1`, s.now())
 }
@@ -27,7 +28,7 @@ func (s *story) reapplyMigration() {
 func (s *story) storedScope(name string) string {
 	s.t.Helper()
 	text, err := os.ReadFile("testdata/scopes/" + name + ".json")
-	s.must(err)
+	testkit.NoError(s.t, err)
 	return strings.TrimSpace(string(text))
 }
 
@@ -81,11 +82,11 @@ func TestUpgrade_correctsAnEmptyAnalysis(t *testing.T) {
 // dropAggregates runs the Keeper while the given nodes have an earlier release, and reports whether the old tables are gone.
 func (s *story) dropAggregates(olderNodes ...string) (dropped bool) {
 	s.t.Helper()
-	s.must(report.Keeper{
+	testkit.NoError(s.t, report.Keeper{
 		DB: pgtest.DB{Pool: s.pool}, Experiments: s.Store, Past: s.Store, Logger: slog.New(slog.DiscardHandler),
 		Reporter: s.runReporter(s.t, report.Options{OlderNodes: func() []string { return olderNodes }}),
 	}.Step(s.t.Context()))
-	s.must(s.pool.QueryRow(s.t.Context(), `SELECT to_regclass('kept_total') IS NULL AND to_regproc('touch') IS NULL`).Scan(&dropped))
+	testkit.NoError(s.t, s.pool.QueryRow(s.t.Context(), `SELECT to_regclass('kept_total') IS NULL AND to_regproc('touch') IS NULL`).Scan(&dropped))
 	return dropped
 }
 
@@ -115,13 +116,13 @@ func (s *story) archiveEvents() {
 	ctx, archive := s.t.Context(), report.Archive{DB: pgtest.DB{Pool: s.pool}, Experiments: s.Store, Past: s.Store, Now: time.Now}
 	for left := 1; left > 0; {
 		prepared, err := archive.Prepare(ctx, []string{"2025-06"})
-		s.must(err)
+		testkit.NoError(s.t, err)
 		left = prepared.Left
 	}
 	found, err := archive.Sums(ctx, "2025-07", 0)
-	s.must(err)
+	testkit.NoError(s.t, err)
 	_, err = archive.Remove(ctx, 0, found.Months)
-	s.must(err)
+	testkit.NoError(s.t, err)
 }
 
 func TestUpgrade_readsAFrozenAnalysis(t *testing.T) {

@@ -9,6 +9,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/report"
 	"github.com/xpd-platform/xpd/report/content"
 )
@@ -16,20 +17,20 @@ import (
 func (s *story) takeStep(step experiment.Step) {
 	s.t.Helper()
 	_, err := s.StepExperiment(s.t.Context(), "button", step, 0)
-	s.must(err)
+	testkit.NoError(s.t, err)
 	s.advanceClock(time.Hour)
 }
 
 func (s *story) createFlag(key string) {
 	s.t.Helper()
 	_, err := s.Flags().Put(s.t.Context(), experiment.FlagDefinition{Key: key, Default: experiment.BoolValue(false)}, 0)
-	s.must(err)
+	testkit.NoError(s.t, err)
 }
 
 func (s *story) switchFlag(key string, off bool) {
 	s.t.Helper()
 	_, err := s.Flags().SetKillSwitch(experiment.WithNote(s.t.Context(), experiment.Note{Author: "anna", Reason: "errors"}), key, off)
-	s.must(err)
+	testkit.NoError(s.t, err)
 	s.advanceClock(time.Hour)
 }
 
@@ -80,7 +81,7 @@ func TestReport_listsTheTimeUnderKillSwitches(t *testing.T) {
 		t.Errorf("after the outage, the problems are %q", got)
 	}
 	before, err := s.ReportWith(t.Context(), "button", report.Settings{DateRange: content.DateRange{To: r.KillSwitches[0].From}})
-	s.must(err)
+	testkit.NoError(s.t, err)
 	expectKillSwitches(t, before)
 
 	// A period ends with its run, and continues in the next run.
@@ -88,7 +89,7 @@ func TestReport_listsTheTimeUnderKillSwitches(t *testing.T) {
 	s.takeStep(experiment.Step{NewRun: true})
 	expectKillSwitches(t, s.readCurrentReport(), "the flag chat has been switched off since 10:00, by anna: errors")
 	earlier, err := s.ReportWith(t.Context(), "button", report.Settings{Run: 1})
-	s.must(err)
+	testkit.NoError(s.t, err)
 	expectKillSwitches(t, earlier, append(first, "the flag chat was switched off from 09:00 to 10:00, by anna: errors")...)
 }
 
@@ -99,7 +100,7 @@ func TestReport_ignoresFlagsThatWereNotInUse(t *testing.T) {
 		s.createFlag(key)
 		s.switchFlag(key, true)
 	}
-	s.must(s.Flags().Delete(t.Context(), "deleted", true))
+	testkit.NoError(s.t, s.Flags().Delete(t.Context(), "deleted", true))
 	s.simulateWave(20, 1, 1)
 	s.revise(setFlag("deleted"))
 	s.revise(setFlag("chat"))
@@ -124,7 +125,7 @@ func TestReport_deletionEndsTheKillSwitchOfAFlag(t *testing.T) {
 	s := newStory(t, nil)
 	s.createFlag("chat")
 	s.switchFlag("chat", true)
-	s.must(s.Flags().Delete(t.Context(), "chat", true))
+	testkit.NoError(s.t, s.Flags().Delete(t.Context(), "chat", true))
 	s.revise(setFlag("chat"))
 	s.simulateWave(20, 1, 1)
 	s.createFlag("chat")
@@ -143,7 +144,7 @@ func TestReport_listsTheTimeWithAWithdrawnTreatment(t *testing.T) {
 	s.revise(func(d *experiment.Definition) { d.Treatments[1].Weight, d.Treatments[1].Emptied = 1, false })
 	r = s.expectReport("100/1000 100/1000", "the treatment b was withdrawn from", "may hide an effect")
 	before, err := s.ReportWith(t.Context(), "button", report.Settings{DateRange: content.DateRange{To: r.Withdrawals[0].From}})
-	if s.must(err); len(r.Withdrawals) != 1 || before.Withdrawals != nil {
+	if testkit.NoError(s.t, err); len(r.Withdrawals) != 1 || before.Withdrawals != nil {
 		t.Errorf("the run has the withdrawals %+v, and the time before them has %+v", r.Withdrawals, before.Withdrawals)
 	}
 }

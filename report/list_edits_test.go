@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/testkit"
 )
 
 func TestReport_listEditsVoidTheVerdictOnlyForEnrolledUnits(t *testing.T) {
@@ -20,10 +21,10 @@ func TestReport_listEditsVoidTheVerdictOnlyForEnrolledUnits(t *testing.T) {
 		"add an enrolled ID":    {list: []string{"boss", "a1-0", "b2-7"}, biased: true},
 		"remove an enrolled ID": {biased: true},
 		"add an excluded ID": {
-			list: []string{"a1-0", "b2-700"}, prepare: func(s *story) { s.must(s.ExcludeUnit(s.t.Context(), unit("b2-700"), "staff")) },
+			list: []string{"a1-0", "b2-700"}, prepare: func(s *story) { testkit.NoError(s.t, s.ExcludeUnit(s.t.Context(), unit("b2-700"), "staff")) },
 		},
 		"add a merged ID": {
-			list: []string{"a1-0", "intern"}, prepare: func(s *story) { s.must(s.Alias(s.t.Context(), unit("b2-7"), unit("intern"))) }, biased: true,
+			list: []string{"a1-0", "intern"}, prepare: func(s *story) { testkit.NoError(s.t, s.Alias(s.t.Context(), unit("b2-7"), unit("intern"))) }, biased: true,
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -36,12 +37,12 @@ func TestReport_listEditsVoidTheVerdictOnlyForEnrolledUnits(t *testing.T) {
 					keys = append(keys, unit(id).Key())
 				}
 				_, changes, err := s.ReviseList(experiment.WithNote(t.Context(), note), "staff", keys, 0)
-				s.must(err)
+				testkit.NoError(s.t, err)
 				s.advanceClock(time.Minute)
 				return changes[0]
 			}
 			_, err := s.PutSegment(t.Context(), experiment.Segment{Key: "staff"}, 0)
-			s.must(err)
+			testkit.NoError(s.t, err)
 			replaceList(experiment.Note{}, "boss", "a1-0")
 			s.revise(func(d *experiment.Definition) { d.Eligible = `!segment("staff")` })
 			s.simulateWave(1000, 100, 225)

@@ -10,6 +10,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/report"
 )
 
@@ -111,19 +112,19 @@ func TestReimport_recognizesGuessedTypes(t *testing.T) {
 		s.advanceClock(time.Since(s.now()) - time.Hour) // The database's clock dates the removal.
 		s.importPastRun(dayOf2025(time.February, 10))
 		e := purchase("a99", dayOf2025(time.February, 12), 100, "EUR")
-		s.must(json.Unmarshal([]byte(c.before), &e.Properties))
+		testkit.NoError(s.t, json.Unmarshal([]byte(c.before), &e.Properties))
 		events := []experiment.Event{e}
 		s.importEvents(t, events...)
 		s.moveToState(experiment.StateStopped)
 		file := s.archiveBefore("2025-03")[0]
 		s.advanceClock(day)
-		s.must(json.Unmarshal([]byte(c.after), &events[0].Properties))
+		testkit.NoError(s.t, json.Unmarshal([]byte(c.after), &events[0].Properties))
 		_, err := s.ImportEvents(t.Context(), events)
-		s.must(err)
+		testkit.NoError(s.t, err)
 		s.restore(file[:70])
 		s.expectSource(!c.isComplete)
 		var isOriginal bool
-		s.must(s.pool.QueryRow(t.Context(), `SELECT properties = $2::jsonb FROM event WHERE id = $1`, [16]byte(events[0].ID), stored).Scan(&isOriginal))
+		testkit.NoError(s.t, s.pool.QueryRow(t.Context(), `SELECT properties = $2::jsonb FROM event WHERE id = $1`, [16]byte(events[0].ID), stored).Scan(&isOriginal))
 		if isOriginal != c.isComplete {
 			t.Errorf("after the import of %s, the event has its original properties: %v, want %v", c.after, isOriginal, c.isComplete)
 		}

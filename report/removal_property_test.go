@@ -20,6 +20,7 @@ import (
 
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/internal/pgtest"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/pipeline"
 	"github.com/xpd-platform/xpd/report"
 	"github.com/xpd-platform/xpd/report/content"
@@ -141,13 +142,6 @@ func archiveBefore(ctx context.Context, a report.Archive, before string) (files 
 	return files, err
 }
 
-func (w *removalWorld) must(_ any, err error) {
-	w.t.Helper()
-	if err != nil {
-		w.t.Fatal(err)
-	}
-}
-
 func (w *removalWorld) both() []fixture { return []fixture{w.actual, w.reference} }
 
 func (w *removalWorld) pickUser() string { return fmt.Sprint("u", w.rng.IntN(removalUsers)) }
@@ -163,7 +157,7 @@ func (w *removalWorld) importPurchases(month time.Time, n int) {
 		events = append(events, e)
 	}
 	for _, f := range w.both() {
-		w.must(f.ImportEvents(w.t.Context(), events))
+		testkit.Must(f.ImportEvents(w.t.Context(), events))(w.t)
 	}
 	w.events = append(w.events, events...)
 }
@@ -201,7 +195,7 @@ func (w *removalWorld) importRun(run *modelRun) {
 		in.Rows = append(in.Rows, experiment.ImportedAssignment{Unit: unit(id), Treatment: []string{"a", "b"}[i%2], At: at})
 	}
 	for _, f := range w.both() {
-		w.must(f.ImportAssignments(w.t.Context(), in))
+		testkit.Must(f.ImportAssignments(w.t.Context(), in))(w.t)
 	}
 	run.since, w.runs = at.AddDate(0, 0, -30).Add(-time.Minute), append(w.runs, run)
 	if w.rng.IntN(4) > 0 {
@@ -213,7 +207,7 @@ func (w *removalWorld) moveRun(run *modelRun, to experiment.State) {
 	w.t.Log(run.key, "is", to)
 	run.isStopped, run.isClosed = true, to == experiment.StateArchived
 	for _, f := range w.both() {
-		w.must(f.MoveExperiment(w.t.Context(), run.key, to, 0))
+		testkit.Must(f.MoveExperiment(w.t.Context(), run.key, to, 0))(w.t)
 	}
 }
 
@@ -227,7 +221,7 @@ func (w *removalWorld) advanceExperiment() {
 		w.moveRun(run, experiment.StateArchived)
 	default:
 		for _, f := range w.both() {
-			w.must(f.StepExperiment(w.t.Context(), run.key, experiment.Step{NewRun: true}, 0))
+			testkit.Must(f.StepExperiment(w.t.Context(), run.key, experiment.Step{NewRun: true}, 0))(w.t)
 		}
 		run.isClosed = true
 		w.importRun(&modelRun{key: run.key, no: run.no + 1})
@@ -239,7 +233,7 @@ func (w *removalWorld) eraseUser() {
 	w.t.Log("erase", id)
 	w.erased[id] = true
 	for _, f := range w.both() {
-		w.must(f.ForgetUnit(w.t.Context(), unit(id)))
+		testkit.Must(f.ForgetUnit(w.t.Context(), unit(id)))(w.t)
 	}
 	for _, e := range w.removed {
 		if e.Unit.ID == id {
@@ -252,7 +246,7 @@ func (w *removalWorld) excludeUser() {
 	id := w.pickUser()
 	w.t.Log("exclude", id)
 	for _, f := range w.both() {
-		w.must(nil, f.ExcludeUnit(w.t.Context(), unit(id), "bot"))
+		testkit.NoError(w.t, f.ExcludeUnit(w.t.Context(), unit(id), "bot"))
 	}
 }
 
@@ -261,7 +255,7 @@ func (w *removalWorld) voidEvents() {
 	for _, e := range w.events {
 		if _, isRemoved := w.removed[e.ID.String()]; !isRemoved && w.rng.IntN(20) == 0 {
 			for _, f := range w.both() {
-				w.must(nil, f.VoidEvent(w.t.Context(), e.ID))
+				testkit.NoError(w.t, f.VoidEvent(w.t.Context(), e.ID))
 			}
 		}
 	}
@@ -272,7 +266,7 @@ func (w *removalWorld) archiveMonths() {
 	files, err := archiveBefore(w.t.Context(), w.archive, before)
 	w.t.Log("archive before", before, err)
 	if !strings.Contains(fmt.Sprint(err), "is running") {
-		w.must(nil, err)
+		testkit.NoError(w.t, err)
 	}
 	w.files = append(w.files, files...)
 	w.recordRemoval()
@@ -281,9 +275,9 @@ func (w *removalWorld) archiveMonths() {
 func (w *removalWorld) applyRetention() {
 	keep := 1 + w.rng.IntN(removalMonths-1)
 	w.t.Log("delete before", months.Name(monthsAgo(keep)))
-	w.must(w.archive.SetRetention(w.t.Context(), keep))
-	w.must(nil, w.actual.newExpirer().Step(w.t.Context()))
-	w.must(w.archive.SetRetention(w.t.Context(), 0))
+	testkit.Must(w.archive.SetRetention(w.t.Context(), keep))(w.t)
+	testkit.NoError(w.t, w.actual.newExpirer().Step(w.t.Context()))
+	testkit.Must(w.archive.SetRetention(w.t.Context(), 0))(w.t)
 	w.recordRemoval()
 }
 
@@ -302,14 +296,14 @@ func (w *removalWorld) recordRemoval() {
 			run.wasComplete, run.beforeRemovals = true, nil
 		}
 		r, err := w.reference.ReportWith(w.t.Context(), run.key, report.Settings{Run: run.no})
-		w.must(nil, err)
+		testkit.NoError(w.t, err)
 		run.beforeRemovals = append(run.beforeRemovals, r)
 	}
 }
 
 func (w *removalWorld) findRemovedEvents() {
 	var stored []string
-	w.must(nil, w.actual.pool.QueryRow(w.t.Context(), `SELECT ARRAY(SELECT id::text FROM event)`).Scan(&stored))
+	testkit.NoError(w.t, w.actual.pool.QueryRow(w.t.Context(), `SELECT ARRAY(SELECT id::text FROM event)`).Scan(&stored))
 	clear(w.removed)
 	for _, e := range w.events {
 		if !slices.Contains(stored, e.ID.String()) {
@@ -335,7 +329,7 @@ func (w *removalWorld) restoreFile() {
 	rows := w.files[w.rng.IntN(len(w.files))]
 	rows = rows[:max(1, len(rows)/(1+w.rng.IntN(2)))]
 	w.t.Log("restore", len(rows), "events of", rows[0].Month())
-	w.must(w.archive.Restore(w.t.Context(), rows))
+	testkit.Must(w.archive.Restore(w.t.Context(), rows))(w.t)
 	w.findRemovedEvents()
 }
 
@@ -357,9 +351,9 @@ func (w *removalWorld) reload(month time.Time, n int) {
 		events = append(events, e)
 	}
 	for _, f := range w.both() {
-		w.must(f.ImportEvents(w.t.Context(), events))
+		testkit.Must(f.ImportEvents(w.t.Context(), events))(w.t)
 	}
-	w.must(nil, w.actual.newExpirer().Step(w.t.Context()))
+	testkit.NoError(w.t, w.actual.newExpirer().Step(w.t.Context()))
 	w.findRemovedEvents()
 }
 
@@ -373,7 +367,7 @@ func (w *removalWorld) isRefusal(run *modelRun, err error) bool {
 	if _, ok := errors.AsType[*experiment.InvalidError](err); ok && namesMonths(err.Error()) && w.mayLackEvents(run) {
 		return true
 	}
-	w.must(nil, err)
+	testkit.NoError(w.t, err)
 	return false
 }
 
@@ -402,9 +396,9 @@ func (w *removalWorld) checkRun(run *modelRun) {
 
 func (w *removalWorld) checkReport(run *modelRun) {
 	got, err := w.actual.ReportWith(w.t.Context(), run.key, report.Settings{Run: run.no})
-	w.must(nil, err)
+	testkit.NoError(w.t, err)
 	want, err := w.reference.ReportWith(w.t.Context(), run.key, report.Settings{Run: run.no})
-	w.must(nil, err)
+	testkit.NoError(w.t, err)
 	isWarned := namesMonths(got.Warnings...)
 	switch {
 	case !w.mayLackEvents(run) && (got.MovedOut || isWarned):
@@ -430,7 +424,7 @@ func (w *removalWorld) checkBreakdown(run *modelRun) {
 		return
 	}
 	want, err := w.reference.ReportWith(w.t.Context(), run.key, settings)
-	w.must(nil, err)
+	testkit.NoError(w.t, err)
 	if diff := cmp.Diff(listFigures(want), listFigures(got)); diff != "" || namesMonths(got.Warnings...) {
 		w.t.Fatalf("the breakdown changed silently, or has a false warning: %q (-want +got):\n%s", got.Warnings, diff)
 	}
@@ -439,9 +433,9 @@ func (w *removalWorld) checkBreakdown(run *modelRun) {
 func (w *removalWorld) checkSeries(run *modelRun) {
 	q := content.SeriesQuery{Experiment: run.key, Settings: report.Settings{Run: run.no}, To: monthsAgo(0).Format(time.DateOnly)}
 	got, err := w.actual.Series(w.t.Context(), q)
-	w.must(nil, err)
+	testkit.NoError(w.t, err)
 	want, err := w.reference.Series(w.t.Context(), q)
-	w.must(nil, err)
+	testkit.NoError(w.t, err)
 	if diff := cmp.Diff(want.Points, got.Points); diff != "" && !namesMonths(got.Problems...) {
 		w.t.Fatalf("the series changed silently (-want +got):\n%s", diff)
 	}
@@ -454,7 +448,7 @@ func (w *removalWorld) checkHistory(run *modelRun) {
 		return
 	}
 	want, err := w.reference.History(w.t.Context(), run.key, q)
-	w.must(nil, err)
+	testkit.NoError(w.t, err)
 	lastValue := func(m content.MetricHistory) string {
 		if len(m.Days) == 0 {
 			return ""

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/pipeline"
 	"github.com/xpd-platform/xpd/report"
 	"github.com/xpd-platform/xpd/report/content"
@@ -20,14 +21,14 @@ import (
 func (s *story) archiveBefore(month string) [][]months.Row {
 	s.t.Helper()
 	files, err := archiveBefore(s.t.Context(), s.newArchive(), month)
-	s.must(err)
+	testkit.NoError(s.t, err)
 	return files
 }
 
 func (s *story) restore(rows []months.Row) months.Restored {
 	s.t.Helper()
 	restored, err := s.newArchive().Restore(s.t.Context(), rows)
-	s.must(err)
+	testkit.NoError(s.t, err)
 	return restored
 }
 
@@ -76,7 +77,7 @@ func TestReport_namesTheMonthsToRestore(t *testing.T) {
 	s.expectSource(false)
 
 	// The live report follows an exclusion, and so does the next final result.
-	s.must(s.ExcludeUnit(t.Context(), unit("a0"), "bot"))
+	testkit.NoError(s.t, s.ExcludeUnit(t.Context(), unit("a0"), "bot"))
 	s.expectReport("9/99 60/100")
 	s.archiveBefore("2025-06")
 	s.expectSource(true)
@@ -114,7 +115,7 @@ func TestRemoval_withholdsEveryVerdictUntilTheRestore(t *testing.T) {
 		imported, err := s.ImportAssignments(ctx, experiment.AssignmentImport{
 			Experiment: "button", UnitType: "user", Rows: []experiment.ImportedAssignment{{Unit: unit("x"), Treatment: "a", At: dayOf2025(time.February, 10)}},
 		})
-		if s.must(err); !namesMonths(imported.Remarks...) {
+		if testkit.NoError(s.t, err); !namesMonths(imported.Remarks...) {
 			t.Errorf("the import has the notes %q, want the missing month", imported.Remarks)
 		}
 		s.importPastRun(dayOf2025(time.February, 10))
@@ -127,7 +128,7 @@ func TestRemoval_withholdsEveryVerdictUntilTheRestore(t *testing.T) {
 		s.moveToState(experiment.StateStopped)
 		s.expectSource(false, "2025-02")
 		r, err := s.ReportWith(ctx, "button", report.Settings{By: "plan", Days: 2, Baseline: "b"})
-		s.must(err)
+		testkit.NoError(s.t, err)
 		for _, m := range slices.Concat(r.Metrics, r.Segments[0].Metrics, r.Days[1].Metrics, r.Analyses[0].Metrics, r.AgainstBaseline.Metrics) {
 			if c := *m.Comparisons()[0]; c.Decided() || m.Direction(c, r.Alpha) != 0 || r.Find(m, c) != content.Untrusted {
 				t.Errorf("a comparison has a verdict: %+v", c)
@@ -176,12 +177,12 @@ func TestRemoval_waitsForARunWithACorrectedOrder(t *testing.T) {
 	s.importCorrectedOrders("a99")
 	ctx, expirer := t.Context(), s.newExpirer()
 	found, err := expirer.Archive.Sums(ctx, "2025-05", 0)
-	if s.must(err); len(found.Experiments) != 1 || !strings.Contains(found.Experiments[0].Do, "before 2025-04") {
+	if testkit.NoError(s.t, err); len(found.Experiments) != 1 || !strings.Contains(found.Experiments[0].Do, "before 2025-04") {
 		t.Errorf("the preview has the needs %+v, want the running experiment", found.Experiments)
 	}
 	_, err = expirer.Archive.SetRetention(ctx, 1)
-	s.must(err)
-	s.must(expirer.Step(ctx))
+	testkit.NoError(s.t, err)
+	testkit.NoError(s.t, expirer.Step(ctx))
 	s.expectReport("10/100 60/100")
 	s.moveToState(experiment.StateStopped)
 	s.archiveBefore("2025-05")
@@ -202,7 +203,7 @@ func TestReimport_countsOnlyWithTheSameValues(t *testing.T) {
 			s.importEvents(t, events[i:i+1]...)
 			s.advanceClock(time.Second)
 		}
-		s.must(s.VoidEvent(t.Context(), events[0].ID))
+		testkit.NoError(s.t, s.VoidEvent(t.Context(), events[0].ID))
 		s.moveToState(experiment.StateStopped)
 		s.revise(func(d *experiment.Definition) {
 			d.Metrics = append(d.Metrics, experiment.Metric{Key: "sales", Kind: experiment.MetricSales, Event: "purchase"})
@@ -213,7 +214,7 @@ func TestReimport_countsOnlyWithTheSameValues(t *testing.T) {
 				e.Order = ""
 			}
 			_, err := s.ImportEvents(t.Context(), []experiment.Event{e})
-			s.must(err)
+			testkit.NoError(s.t, err)
 		}
 		s.restore(file[:70])
 		if got := listFigures(s.expectSource(dropsOrderID)); !maps.Equal(got, want) {
@@ -245,16 +246,16 @@ func TestRemove_checksRunsThatChangedAfterThePreparation(t *testing.T) {
 	s := newStory(t, nil)
 	ctx, archive := t.Context(), s.newArchive()
 	_, err := archive.Prepare(ctx, []string{"2025-02"})
-	s.must(err)
+	testkit.NoError(s.t, err)
 	s.importPastRun(dayOf2025(time.February, 10))
 	found, err := archive.Sums(ctx, "2025-03", 0)
-	s.must(err)
+	testkit.NoError(s.t, err)
 	if _, err := archive.Remove(ctx, 0, found.Months); !strings.Contains(fmt.Sprint(err), "is running") {
 		t.Fatalf("Remove() = %v, want a refusal that names the running experiment", err)
 	}
 	s.moveToState(experiment.StateStopped)
 	_, err = archive.Remove(ctx, 0, found.Months)
-	s.must(err)
+	testkit.NoError(s.t, err)
 	s.expectSource(true)
 	s.expectReport("10/100 60/100")
 }
@@ -266,14 +267,14 @@ func TestRestore_countsEventsThatWereImportedAgain(t *testing.T) {
 		s.importPastRun(dayOf2025(time.February, 10))
 		events := []experiment.Event{purchase("a99", dayOf2025(time.February, 12), 100, "EUR")}
 		s.importEvents(t, events...)
-		s.must(s.VoidEvent(t.Context(), events[0].ID))
+		testkit.NoError(s.t, s.VoidEvent(t.Context(), events[0].ID))
 		s.moveToState(experiment.StateStopped)
 		file := s.archiveBefore("2025-03")[0]
 		if byEarlierRelease {
 			s.exec(`DELETE FROM removed_event; UPDATE moved_month SET listed = 0, first_at = NULL, last_at = NULL, removed_at = NULL`)
 		}
 		_, err := s.ImportEvents(t.Context(), events)
-		s.must(err)
+		testkit.NoError(s.t, err)
 		for range 2 {
 			s.restore(file[1:])
 			s.expectSource(true)
@@ -292,7 +293,7 @@ func TestRestore_keepsErasedUsersErased(t *testing.T) {
 	files := s.archiveBefore("2025-03")
 	for _, id := range []string{"a0", "a1"} {
 		_, err := s.ForgetUnit(t.Context(), unit(id))
-		s.must(err)
+		testkit.NoError(s.t, err)
 	}
 	s.advanceClock(day)
 	s.recordPurchases(s.now(), "a1") // This user returns.
@@ -301,14 +302,14 @@ func TestRestore_keepsErasedUsersErased(t *testing.T) {
 		t.Errorf("Restore() = %+v, want %+v", got, want)
 	}
 	var stored []string
-	s.must(s.pool.QueryRow(t.Context(), `SELECT ARRAY(SELECT u.id FROM unit u LEFT JOIN event ON unit_key = key WHERE u.id IN ('a0', 'a1'))`).Scan(&stored))
+	testkit.NoError(s.t, s.pool.QueryRow(t.Context(), `SELECT ARRAY(SELECT u.id FROM unit u LEFT JOIN event ON unit_key = key WHERE u.id IN ('a0', 'a1'))`).Scan(&stored))
 	if !slices.Equal(stored, []string{"a1"}) {
 		t.Errorf("the erased users have the rows %q, want only the later event of a1", stored)
 	}
 	s.expectSource(true)
 	s.expectReport("10/100 60/100")
 	r, err := s.ReportWith(t.Context(), "button", report.Settings{Afresh: true})
-	if s.must(err); !strings.Contains(r.Answer, "No verdict: some events of 2025-02 could not be restored") {
+	if testkit.NoError(s.t, err); !strings.Contains(r.Answer, "No verdict: some events of 2025-02 could not be restored") {
 		t.Errorf("the recomputed report says %q", r.Answer)
 	}
 }
@@ -319,7 +320,7 @@ func TestRetention_keepsARequestThatArrivesDuringAPass(t *testing.T) {
 	s.recordPurchases(dayOf2025(time.February, 10), "ann")
 	expirer, calls := s.newExpirer(), 0
 	_, err := expirer.Archive.SetRetention(t.Context(), 1)
-	s.must(err)
+	testkit.NoError(s.t, err)
 	expirer.Sinks = func(ctx context.Context) (_ pipeline.Sinks, err error) {
 		if calls++; calls == 3 { // The pass is about to delete the events that it has found.
 			s.recordPurchases(dayOf2025(time.January, 10), "bob") //nolint:contextcheck // The story uses the test's context.
@@ -327,10 +328,10 @@ func TestRetention_keepsARequestThatArrivesDuringAPass(t *testing.T) {
 		}
 		return pipeline.Sinks{}, err
 	}
-	s.must(expirer.Step(t.Context()))
-	s.must(expirer.Step(t.Context()))
+	testkit.NoError(s.t, expirer.Step(t.Context()))
+	testkit.NoError(s.t, expirer.Step(t.Context()))
 	r, err := expirer.Archive.Retention(t.Context())
-	if s.must(err); !slices.Equal(r.IncompleteMonths, []string{"2025-01", "2025-02"}) {
+	if testkit.NoError(s.t, err); !slices.Equal(r.IncompleteMonths, []string{"2025-01", "2025-02"}) {
 		t.Errorf("the events of %q were deleted, want both months", r.IncompleteMonths)
 	}
 }

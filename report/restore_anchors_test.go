@@ -11,6 +11,7 @@ import (
 
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/internal/ordertable"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/report/content"
 	"github.com/xpd-platform/xpd/report/months"
 )
@@ -38,7 +39,7 @@ func TestRestore_keepsTheCorrectionsOfFormat5(t *testing.T) {
 				s.restore(files[file])
 			}
 			series, err := s.Series(t.Context(), content.SeriesQuery{From: "2025-01-10", To: "2025-01-11"})
-			s.must(err)
+			testkit.NoError(s.t, err)
 			if got := series.Points[0].Money; len(got) != 1 || got[0].Orders != 1 || got[0].Sales != 60 {
 				t.Errorf("the orders are %+v, want one order of 60", got)
 			}
@@ -91,7 +92,7 @@ func TestRestore_letsTheLastVersionOfFormat5Win(t *testing.T) {
 					s.restore(row)
 				}
 				series, err := s.Series(t.Context(), content.SeriesQuery{From: "2025-01-10", To: "2025-01-11"})
-				s.must(err)
+				testkit.NoError(s.t, err)
 				var orders, sales int64
 				for _, m := range series.Points[0].Money {
 					orders, sales = orders+m.Orders, sales+m.Sales

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/report"
 	"github.com/xpd-platform/xpd/report/content"
 )
@@ -69,7 +70,7 @@ func TestSignificanceLevel_decidesTheWinner(t *testing.T) {
 			s.moveToState(experiment.StateStopped)
 			s.expectWinner(s.expectReport("100/1000 126/1000", "95 % confidence interval"), "")
 			first, err := s.ReportWith(t.Context(), "button", report.Settings{Run: 1})
-			s.must(err)
+			testkit.NoError(s.t, err)
 			s.expectWinner(first, "b")
 		})
 	}
@@ -96,7 +97,7 @@ func TestSignificanceLevel_changesTheSampleSize(t *testing.T) {
 	} {
 		tt.q.Lift, tt.q.Rate, tt.q.UnitsPerDay = 0.1, new(0.1), 1000
 		p, err := s.Power(t.Context(), tt.q)
-		s.must(err)
+		testkit.NoError(s.t, err)
 		if units := float64(*p.Plan.FixedHorizon.Units); math.Abs(units-tt.units) > 5 || math.Abs(float64(p.Planned)-tt.units*tt.factor) > 140 {
 			t.Errorf("%+v: %g units, and %d in a plan, want %g and %g", tt.q, units, p.Planned, tt.units, tt.units*tt.factor)
 		}

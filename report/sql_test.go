@@ -14,6 +14,7 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/internal/ordertable"
 	"github.com/xpd-platform/xpd/internal/pgtest"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/pipeline"
 	"github.com/xpd-platform/xpd/report"
 	"github.com/xpd-platform/xpd/report/content"
@@ -66,24 +67,17 @@ func newSQLStory(t *testing.T) sqlStory {
 		}
 	}
 	e, err := s.f.Experiment(t.Context(), "button")
-	s.must(nil, err)
+	testkit.NoError(s.t, err)
 	s.oneExperiment = &oneExperiment{e}
 	s.log, s.db = newSQLLog(t, s.f.pool)
 	s.reporter, err = report.New(report.Options{DB: s.db, Experiments: s, Domains: s.f.Store, Now: time.Now})
-	s.must(nil, err)
+	testkit.NoError(s.t, err)
 	return s
-}
-
-func (s sqlStory) must(_ any, err error) {
-	s.t.Helper()
-	if err != nil {
-		s.t.Fatal(err)
-	}
 }
 
 func (s sqlStory) checkReportSQL(file string, by report.Settings) {
 	s.t.Helper()
-	s.must(s.reporter.ReportWith(s.t.Context(), "button", by))
+	testkit.Must(s.reporter.ReportWith(s.t.Context(), "button", by))(s.t)
 	s.log.checkGolden(s.t, file)
 }
 
@@ -110,7 +104,7 @@ func (s sqlStory) queryEvents() {
 	for _, m := range metricVariants() {
 		s.e.Metrics = []experiment.Metric{m}
 		s.checkReportSQL("metric_"+m.Key, report.Settings{})
-		s.must(s.reporter.History(ctx, "button", content.HistoryQuery{}))
+		testkit.Must(s.reporter.History(ctx, "button", content.HistoryQuery{}))(s.t)
 		s.log.checkGolden(s.t, "history_"+m.Key)
 	}
 	s.e.Metrics = metricVariants()[:1]
@@ -127,12 +121,12 @@ func (s sqlStory) queryEvents() {
 	s.checkReportSQL("report_orders_at_cutoff", report.Settings{AsOf: new(s.at.AddDate(100, 0, 0)), DateRange: content.DateRange{To: s.at.AddDate(99, 0, 0)}})
 	s.e.Metrics = metricVariants()[:1]
 	s.checkReportSQL("report_date_range", report.Settings{DateRange: content.DateRange{From: s.at, To: s.at.AddDate(100, 0, 0)}})
-	s.must(s.reporter.Series(ctx, content.SeriesQuery{}))
-	s.must(s.reporter.Series(ctx, content.SeriesQuery{Experiment: "button"}))
+	testkit.Must(s.reporter.Series(ctx, content.SeriesQuery{}))(s.t)
+	testkit.Must(s.reporter.Series(ctx, content.SeriesQuery{Experiment: "button"}))(s.t)
 	s.log.checkGolden(s.t, "series")
-	s.must(s.reporter.Power(ctx, content.PowerQuery{Experiment: "button", Lift: 0.1, Rate: new(0.1)}))
+	testkit.Must(s.reporter.Power(ctx, content.PowerQuery{Experiment: "button", Lift: 0.1, Rate: new(0.1)}))(s.t)
 	s.log.checkGolden(s.t, "power")
-	s.must(s.reporter.Outliers(ctx, content.OutlierQuery{}))
+	testkit.Must(s.reporter.Outliers(ctx, content.OutlierQuery{}))(s.t)
 	s.log.checkGolden(s.t, "outliers")
 }
 
@@ -149,19 +143,19 @@ func (s sqlStory) reportUnmatchedFilter() {
 func (s sqlStory) reportLargeBreakdown() {
 	metrics := s.e.Metrics
 	s.e.Metrics = []experiment.Metric{{Key: "quantile", Kind: experiment.MetricQuantile, Event: "purchase", Quantile: 0.5}}
-	s.must(s.f.pool.Exec(s.t.Context(), `
+	testkit.Must(s.f.pool.Exec(s.t.Context(), `
 INSERT INTO attribute_name VALUES ('city');
 INSERT INTO unit_attribute SELECT gen_random_uuid(), now(), jsonb_build_object('city', greatest(i, 500)) FROM generate_series(1, 2000) i;
 INSERT INTO assignment SELECT unit_key, since, 2, id, 0 FROM unit_attribute, run;
 INSERT INTO exposure SELECT unit_key, since, id FROM unit_attribute, run;
 ALTER TABLE assignment SET (autovacuum_enabled = false);
 ALTER TABLE exposure SET (autovacuum_enabled = false);
-SELECT pg_stat_force_next_flush()`)) // Otherwise the timing decides which report finds the statistics outdated.
+SELECT pg_stat_force_next_flush()`))(s.t) // Otherwise the timing decides which report finds the statistics outdated.
 	s.checkReportSQL("report_by_attribute", report.Settings{By: "city"})
-	s.must(s.f.pool.Exec(s.t.Context(), `
+	testkit.Must(s.f.pool.Exec(s.t.Context(), `
 DELETE FROM assignment WHERE unit_key IN (SELECT unit_key FROM unit_attribute);
 DELETE FROM exposure WHERE unit_key IN (SELECT unit_key FROM unit_attribute);
-SELECT pg_stat_force_next_flush()`))
+SELECT pg_stat_force_next_flush()`))(s.t)
 	s.e.Metrics = metrics
 }
 
@@ -169,8 +163,8 @@ SELECT pg_stat_force_next_flush()`))
 func (s sqlStory) freezePlanned() {
 	s.e.PlannedUnits, s.e.Metrics = 100, []experiment.Metric{{Key: "conversion", Kind: experiment.MetricConversion, Event: "rounds"}}
 	s.e.Run.StoppedAt = time.Now()
-	s.must(s.f.pool.Exec(s.t.Context(), `DELETE FROM frozen_result; UPDATE assignment SET assigned_at = '2026-01-10T00:00:00Z'`))
-	s.must(report.Archive{DB: s.db, Experiments: s, Now: time.Now}.Prepare(s.t.Context(), []string{"2026-01"}))
+	testkit.Must(s.f.pool.Exec(s.t.Context(), `DELETE FROM frozen_result; UPDATE assignment SET assigned_at = '2026-01-10T00:00:00Z'`))(s.t)
+	testkit.Must(report.Archive{DB: s.db, Experiments: s, Now: time.Now}.Prepare(s.t.Context(), []string{"2026-01"}))(s.t)
 	s.log.checkGolden(s.t, "freeze_planned")
 }
 
@@ -179,7 +173,7 @@ func (s sqlStory) reportStratified() {
 	d := s.e.Definition
 	d.Treatments = slices.Clone(d.Treatments)
 	d.Treatments[1].Weight = 3
-	s.must(s.f.ReviseExperiment(s.t.Context(), d, 0))
+	testkit.Must(s.f.ReviseExperiment(s.t.Context(), d, 0))(s.t)
 	s.e.Version++
 	s.checkReportSQL("report_stratified", report.Settings{})
 	s.e.Version--
@@ -194,57 +188,57 @@ func (s sqlStory) reportArchivedExperiment() {
 
 func (s sqlStory) reportAliasesAndHoldout() {
 	ctx := s.t.Context()
-	s.must(nil, s.f.Alias(ctx, unit("late"), unit("blue0")))
-	s.must(s.reporter.Series(ctx, content.SeriesQuery{}))
+	testkit.NoError(s.t, s.f.Alias(ctx, unit("late"), unit("blue0")))
+	testkit.Must(s.reporter.Series(ctx, content.SeriesQuery{}))(s.t)
 	s.checkReportSQL("with_aliases", report.Settings{})
-	s.must(s.f.PutDomain(ctx, experiment.Domain{Key: "outer", Parent: experiment.EveryoneDomain, Slots: []experiment.SlotRange{{From: 0, To: 5000}}}, 0))
-	s.must(s.f.PutDomain(ctx, experiment.Domain{Key: "inner", Parent: "outer", Holdout: 1000, Slots: []experiment.SlotRange{{From: 0, To: 5000}}}, 0))
-	s.must(s.reporter.Holdout(ctx, content.HoldoutQuery{Domain: "inner", Experiment: "button", From: "2026-01-01", To: "2026-02-01"}))
+	testkit.Must(s.f.PutDomain(ctx, experiment.Domain{Key: "outer", Parent: experiment.EveryoneDomain, Slots: []experiment.SlotRange{{From: 0, To: 5000}}}, 0))(s.t)
+	testkit.Must(s.f.PutDomain(ctx, experiment.Domain{Key: "inner", Parent: "outer", Holdout: 1000, Slots: []experiment.SlotRange{{From: 0, To: 5000}}}, 0))(s.t)
+	testkit.Must(s.reporter.Holdout(ctx, content.HoldoutQuery{Domain: "inner", Experiment: "button", From: "2026-01-01", To: "2026-02-01"}))(s.t)
 	s.log.checkGolden(s.t, "holdout")
 }
 
 func (s sqlStory) querySummariesAndNotes() {
 	ctx := s.t.Context()
 	r, err := report.New(report.Options{DB: s.db, Writer: s.db, Experiments: s, Timeout: time.Hour, Now: func() time.Time { return s.at.AddDate(1, 0, 0) }})
-	s.must(nil, err)
-	s.must(r.Gist(ctx, "button"))
-	s.must(r.Gists(ctx))
-	s.must(nil, r.RebuildSums(ctx, "button"))
-	s.must(r.Preview(ctx, "button", report.Settings{By: "device"}))
+	testkit.NoError(s.t, err)
+	testkit.Must(r.Gist(ctx, "button"))(s.t)
+	testkit.Must(r.Gists(ctx))(s.t)
+	testkit.NoError(s.t, r.RebuildSums(ctx, "button"))
+	testkit.Must(r.Preview(ctx, "button", report.Settings{By: "device"}))(s.t)
 	planned := *s.oneExperiment
 	planned.e.PlannedUnits, planned.e.Run = 100, &experiment.Run{ID: 99, No: 1} // The run has no final result.
 	reader, err := report.New(report.Options{DB: s.db, Experiments: &planned, Now: time.Now})
-	s.must(nil, err)
-	s.must(reader.Preview(ctx, "button", report.Settings{Afresh: true}))
-	s.must(nil, s.db.Read(ctx, func(ctx context.Context, c *pgx.Conn) error { // A report sends this query before it reads from a ClickHouse sink.
+	testkit.NoError(s.t, err)
+	testkit.Must(reader.Preview(ctx, "button", report.Settings{Afresh: true}))(s.t)
+	testkit.NoError(s.t, s.db.Read(ctx, func(ctx context.Context, c *pgx.Conn) error { // A report sends this query before it reads from a ClickHouse sink.
 		return pgx.BeginFunc(ctx, c, func(tx pgx.Tx) error {
 			_, err := eventsql.IsAttribute(ctx, eventsql.View{Tx: tx}, "device")
 			return err
 		})
 	}))
 	s.log.checkGolden(s.t, "gists_and_preview")
-	s.must(r.PutNote(ctx, "button", content.Note{ID: "a", Text: "a note"}))
-	s.must(r.Notes(ctx, "button"))
-	s.must(nil, r.DeleteNote(ctx, "button", "a"))
+	testkit.Must(r.PutNote(ctx, "button", content.Note{ID: "a", Text: "a note"}))(s.t)
+	testkit.Must(r.Notes(ctx, "button"))(s.t)
+	testkit.NoError(s.t, r.DeleteNote(ctx, "button", "a"))
 	s.log.checkGolden(s.t, "notes")
 }
 
 // reportWithConcurrentExperiment starts a second experiment that shares a unit with the first, and marks another unit as overridden.
 func (s sqlStory) reportWithConcurrentExperiment() {
 	s.f.startInOwnLayer(s.t, experiment.Definition{Key: "banner", Treatments: s.e.Treatments})
-	s.must(s.f.Treatments(s.t.Context(), unit("green0"), nil))
+	testkit.Must(s.f.Treatments(s.t.Context(), unit("green0"), nil))(s.t)
 	s.e.State, s.e.Run.StoppedAt = experiment.StateRunning, time.Time{}
-	s.must(s.f.pool.Exec(s.t.Context(), `DELETE FROM frozen_result`))
+	testkit.Must(s.f.pool.Exec(s.t.Context(), `DELETE FROM frozen_result`))(s.t)
 	s.checkReportSQL("report_beside_another_with_aliases", report.Settings{})
 	banner, err := s.f.Experiment(s.t.Context(), "banner")
-	s.must(nil, err)
+	testkit.NoError(s.t, err)
 	banner.Treatments[1].Weight++
-	s.must(s.f.ReviseExperiment(s.t.Context(), banner.Definition, 0))
-	s.must(s.f.pool.Exec(s.t.Context(), `
-INSERT INTO assignment_conflict (run_id, unit_key, overridden) VALUES ($1, $2, true)`, s.e.Run.ID, [16]byte(unit("green1").Key())))
-	s.must(s.f.pool.Exec(s.t.Context(), `DELETE FROM alias; UPDATE assignment SET assigned_at = '2026-02-03T00:00:00Z'`))
+	testkit.Must(s.f.ReviseExperiment(s.t.Context(), banner.Definition, 0))(s.t)
+	testkit.Must(s.f.pool.Exec(s.t.Context(), `
+INSERT INTO assignment_conflict (run_id, unit_key, overridden) VALUES ($1, $2, true)`, s.e.Run.ID, [16]byte(unit("green1").Key())))(s.t)
+	testkit.Must(s.f.pool.Exec(s.t.Context(), `DELETE FROM alias; UPDATE assignment SET assigned_at = '2026-02-03T00:00:00Z'`))(s.t)
 	s.checkReportSQL("report_beside_another", report.Settings{})
-	s.must(report.Archive{DB: s.db, Experiments: s, Now: time.Now}.Prepare(s.t.Context(), []string{"2026-01"}))
+	testkit.Must(report.Archive{DB: s.db, Experiments: s, Now: time.Now}.Prepare(s.t.Context(), []string{"2026-01"}))(s.t)
 	s.log.checkGolden(s.t, "archive_before_a_run")
 }
 
@@ -252,19 +246,19 @@ func (s sqlStory) archiveAndRestoreEvents() {
 	ctx, january := s.t.Context(), []string{"2026-01"}
 	s.e.State, s.e.Run.StoppedAt = experiment.StateStopped, time.Now()
 	a := report.Archive{DB: s.db, Experiments: s, Now: time.Now}
-	s.must(a.Prepare(ctx, january))
-	s.must(a.Plan(ctx, "2026-02"))
+	testkit.Must(a.Prepare(ctx, january))(s.t)
+	testkit.Must(a.Plan(ctx, "2026-02"))(s.t)
 	found, err := a.Sums(ctx, "2026-02", 0)
-	s.must(nil, err)
+	testkit.NoError(s.t, err)
 	events, err := a.Events(ctx, january, 0)
-	s.must(nil, err)
-	s.must(a.Remove(ctx, 0, found.Months))
-	s.must(s.reporter.Series(ctx, content.SeriesQuery{From: "2026-02-01", To: "2026-02-03"}))
+	testkit.NoError(s.t, err)
+	testkit.Must(a.Remove(ctx, 0, found.Months))(s.t)
+	testkit.Must(s.reporter.Series(ctx, content.SeriesQuery{From: "2026-02-01", To: "2026-02-03"}))(s.t)
 	anchor := events.Rows[0].WithID(uuid.UUID(ordertable.AnchorID("user", "1", events.Rows[0].OccurredAt())).String())
 	anchor[slices.Index(months.Columns(), "order_id")] = "1"
-	s.must(a.Restore(ctx, append(events.Rows, anchor)))
-	s.must(s.f.pool.Exec(ctx, `INSERT INTO erased_event VALUES (gen_random_uuid(), now(), NULL, '2026-01')`))
-	s.must(a.Plan(ctx, "2026-02"))
+	testkit.Must(a.Restore(ctx, append(events.Rows, anchor)))(s.t)
+	testkit.Must(s.f.pool.Exec(ctx, `INSERT INTO erased_event VALUES (gen_random_uuid(), now(), NULL, '2026-01')`))(s.t)
+	testkit.Must(a.Plan(ctx, "2026-02"))(s.t)
 	s.log.checkGolden(s.t, "archive")
 }
 
@@ -273,21 +267,21 @@ func (s sqlStory) maintainStorage() {
 	ctx, quiet := s.t.Context(), slog.New(slog.DiscardHandler)
 	a := report.Archive{DB: s.db, Experiments: s, Now: func() time.Time { return s.at }}
 	noOlderNodes := func(context.Context) ([]string, error) { return nil, nil }
-	s.must(nil, (&report.Partitioner{Archive: a, OlderNodes: noOlderNodes, Logger: quiet, MinBytes: 1}).Step(ctx))
-	s.must(s.f.pool.Exec(ctx, `SELECT start_event_partition('event_next')`))
-	s.must(a.SetRetention(ctx, 1))
+	testkit.NoError(s.t, (&report.Partitioner{Archive: a, OlderNodes: noOlderNodes, Logger: quiet, MinBytes: 1}).Step(ctx))
+	testkit.Must(s.f.pool.Exec(ctx, `SELECT start_event_partition('event_next')`))(s.t)
+	testkit.Must(a.SetRetention(ctx, 1))(s.t)
 	noSinks := func(context.Context) (pipeline.Sinks, error) { return pipeline.Sinks{}, nil }
-	s.must(nil, (&report.Expirer{Archive: a, Sinks: noSinks, Logger: quiet}).Step(ctx))
+	testkit.NoError(s.t, (&report.Expirer{Archive: a, Sinks: noSinks, Logger: quiet}).Step(ctx))
 	s.log.checkGolden(s.t, "partitions_and_retention")
 }
 
 // recordVerdict stops the second experiment, and records its verdict.
 func (s sqlStory) recordVerdict() {
 	r, err := report.New(report.Options{DB: s.db, Writer: s.db, Experiments: s.f.Store, Past: s.f.Store, Timeout: time.Hour, Now: time.Now})
-	s.must(nil, err)
-	s.must(s.f.MoveExperiment(s.t.Context(), "banner", experiment.StateStopped, 0))
-	s.must(r.Report(s.t.Context(), "banner"))
-	s.must(nil, r.VerdictTask().Step(s.t.Context()))
+	testkit.NoError(s.t, err)
+	testkit.Must(s.f.MoveExperiment(s.t.Context(), "banner", experiment.StateStopped, 0))(s.t)
+	testkit.Must(r.Report(s.t.Context(), "banner"))(s.t)
+	testkit.NoError(s.t, r.VerdictTask().Step(s.t.Context()))
 	s.log.sent = slices.DeleteFunc(s.log.sent, func(q pgx.TraceQueryStartData) bool {
 		return !strings.Contains(q.SQL, "run_verdict") && !strings.Contains(q.SQL, "conclusion")
 	})

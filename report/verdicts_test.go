@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/report"
 	"github.com/xpd-platform/xpd/report/content"
 )
@@ -23,7 +24,7 @@ func (s *story) stopWithWinner() time.Time {
 	boughtAt := s.now()
 	s.advanceClock(time.Minute)
 	_, err := s.MoveExperiment(s.t.Context(), "button", experiment.StateStopped, 0)
-	s.must(err)
+	testkit.NoError(s.t, err)
 	return boughtAt
 }
 
@@ -38,7 +39,7 @@ func (s *story) conclude() {
 	s.t.Helper()
 	s.advanceClock(time.Minute)
 	_, err := s.PutConclusion(s.t.Context(), "button", experiment.Conclusion{Run: 1, Text: "Decided."})
-	s.must(err)
+	testkit.NoError(s.t, err)
 }
 
 func (s *story) runVerdictTask() {
@@ -47,14 +48,14 @@ func (s *story) runVerdictTask() {
 	for errors.Is(err, context.DeadlineExceeded) { // On a busy host, the task needs another step.
 		err = s.VerdictTask().Step(s.t.Context())
 	}
-	s.must(err)
+	testkit.NoError(s.t, err)
 }
 
 // expectVerdictChange checks the occasion and the two winners in the report with the given settings. An empty want means no change.
 func (s *story) expectVerdictChange(settings report.Settings, want string) report.Report {
 	s.t.Helper()
 	r, err := s.ReportWith(s.t.Context(), "button", settings)
-	s.must(err)
+	testkit.NoError(s.t, err)
 	got := ""
 	if c := r.VerdictChange; c != nil {
 		got = string(c.Occasion) + ": " + c.Recorded.Winner + " -> " + c.Current.Winner
@@ -88,7 +89,7 @@ func TestVerdict_followsTheDecisions(t *testing.T) {
 
 	s.advanceClock(time.Minute)
 	_, err := s.StepExperiment(t.Context(), "button", experiment.Step{To: experiment.StateStopped, Outcome: experiment.Outcome{Ship: "b"}}, 0)
-	s.must(err)
+	testkit.NoError(s.t, err)
 	s.runVerdictTask()
 	s.importLateBuyers(boughtAt, 900)
 	expectText(t, s.expectVerdictChange(report.Settings{}, "ship:  -> a"), "since a treatment was shipped", "Now: a (control) wins on bought")
@@ -96,7 +97,7 @@ func TestVerdict_followsTheDecisions(t *testing.T) {
 	// Archiving and a new run are no decisions about the first run, whose conclusion can still be written.
 	s.advanceClock(time.Minute)
 	_, err = s.StepExperiment(t.Context(), "button", experiment.Step{NewRun: true}, 0)
-	s.must(err)
+	testkit.NoError(s.t, err)
 	s.runVerdictTask()
 	s.expectVerdictChange(report.Settings{Run: 1}, "ship:  -> a")
 	s.conclude()
@@ -104,7 +105,7 @@ func TestVerdict_followsTheDecisions(t *testing.T) {
 	s.revise(func(d *experiment.Definition) { d.Description = "second run" })
 	s.recordPurchases(boughtAt, units("b2-", 900)...)
 	s.expectVerdictChange(report.Settings{Run: 1}, "written_conclusion: a -> ")
-	s.must(s.DeleteConclusion(t.Context(), "button", 1))
+	testkit.NoError(s.t, s.DeleteConclusion(t.Context(), "button", 1))
 	s.expectVerdictChange(report.Settings{Run: 1}, "written_conclusion: a -> ")
 }
 
@@ -124,10 +125,10 @@ func TestVerdict_leavesTheSummaryWithTheConclusion(t *testing.T) {
 	s.runVerdictTask()
 	s.importLateBuyers(boughtAt, 380)
 	_, err := s.Gist(t.Context(), "button")
-	s.must(err)
+	testkit.NoError(s.t, err)
 	for _, isChanged := range []bool{true, false} {
 		list, err := s.Gists(t.Context())
-		s.must(err)
+		testkit.NoError(s.t, err)
 		if got := list.Gists[0].Troubles; slices.Contains(got, "verdict changed") != isChanged {
 			t.Errorf("the stored summary has the problems %q, want a changed verdict: %t", got, isChanged)
 		}
@@ -146,7 +147,7 @@ func TestVerdict_isNeverAStoredResult(t *testing.T) {
 	s.conclude()
 	for isRecorded, steps := false, 0; !isRecorded && steps < 30; steps++ { // The task does not wait for a slow computation.
 		s.runVerdictTask()
-		s.must(s.pool.QueryRow(t.Context(), `SELECT occasion = 'written_conclusion' FROM run_verdict`).Scan(&isRecorded))
+		testkit.NoError(s.t, s.pool.QueryRow(t.Context(), `SELECT occasion = 'written_conclusion' FROM run_verdict`).Scan(&isRecorded))
 	}
 	s.importLateBuyers(boughtAt, 900)
 	r := s.expectVerdictChange(report.Settings{Afresh: true}, "written_conclusion:  -> a")
@@ -189,7 +190,7 @@ func TestVerdict_ignoresARecomputationThatLacksEvents(t *testing.T) {
 	s.runVerdictTask()
 	file := s.archiveBefore("2025-03")[0]
 	_, err := s.ForgetUnit(t.Context(), unit("a0"))
-	s.must(err)
+	testkit.NoError(s.t, err)
 	for _, restored := range []int{0, 30} {
 		if restored > 0 {
 			s.restore(file[:restored])

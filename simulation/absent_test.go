@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/xpd-platform/xpd/failover"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/simulation"
 )
@@ -116,7 +117,7 @@ func recloneAndVerify(ctx context.Context, s *simulation.Session, id pgcluster.N
 		return err
 	}
 	// Wait for the new data first, because the node reports itself as healthy until it receives the request.
-	err := soonish(ctx, fmt.Sprintf("%s to have other data", id), func() bool {
+	err := testkit.Until(ctx, fmt.Sprintf("%s to have other data", id), func() bool {
 		_, err := os.Stat(marker)
 		return errors.Is(err, fs.ErrNotExist)
 	})
@@ -126,7 +127,7 @@ func recloneAndVerify(ctx context.Context, s *simulation.Session, id pgcluster.N
 	if err != nil {
 		return err
 	}
-	return soonish(ctx, fmt.Sprintf("the old data of %s to be deleted", id), func() bool {
+	return testkit.Until(ctx, fmt.Sprintf("the old data of %s to be deleted", id), func() bool {
 		old, err := filepath.Glob(filepath.Join(pg, "data.[^r]*")) // The pattern excludes the disk space reserve.
 		return err == nil && len(old) == 0
 	})

@@ -15,6 +15,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/xpd-platform/xpd/internal/pgtest"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/simulation/clustertest"
 	"github.com/xpd-platform/xpd/simulation/faulttest"
@@ -63,11 +64,11 @@ func (c appCluster) checkUnloggedTables() {
 	if queryPrimary[int](c, "SELECT current_setting('server_version_num')::int") < 150019 {
 		awaitOutput(c.newContext(), c.t, c.Cluster, "doctor", "XPD-D079", "public.carts_id_seq (database xpd)")
 	}
-	c.must(c.WaitReady(c.newContext()))
+	testkit.NoError(c.t, c.WaitReady(c.newContext()))
 	for _, command := range []string{"plan switchover", "plan failover", "switchover -y"} {
 		c.pgctl(command, "will be empty on the new primary: public.carts")
 	}
-	c.must(c.WaitReady(c.newContext()))
+	testkit.NoError(c.t, c.WaitReady(c.newContext()))
 	if rows := queryPrimary[int](c, "SELECT count(*) FROM carts"); rows != 0 {
 		c.t.Errorf("the switchover kept %d rows, so its warning is wrong", rows)
 	}
@@ -81,7 +82,7 @@ func (c appCluster) checkLongTransactions() {
 	c.exec("CREATE TABLE invoices (id int)")
 	primary, batch := c.findPrimary(), c.connect(c.findPrimary())
 	_, err := batch.Exec(c.newContext(), "SET application_name = billing; BEGIN; INSERT INTO invoices VALUES (1)")
-	c.must(err)
+	testkit.NoError(c.t, err)
 	c.await("pgctl names the transaction", func() bool {
 		return strings.Contains(c.pgctl("switchover --dry-run"), "yes xpd_admin xpd billing idle in transaction")
 	})
@@ -91,18 +92,18 @@ func (c appCluster) checkLongTransactions() {
 	}
 
 	log, err := os.Create(filepath.Join(c.t.TempDir(), "pgctl.log"))
-	c.must(err)
+	testkit.NoError(c.t, err)
 	defer log.Close()
 	switchover := exec.CommandContext(c.newContext(), clustertest.Program(c.t, "pgctl"), "switchover", "-y", "--wait-for-transactions=1m")
 	switchover.Env, switchover.Stderr = c.Env(), log
-	c.must(switchover.Start())
+	testkit.NoError(c.t, switchover.Start())
 	c.await("pgctl waits", func() bool {
 		text, _ := os.ReadFile(log.Name())
 		return strings.Contains(string(text), fmt.Sprint("waiting for the transaction of session ", batch.PgConn().PID()))
 	})
 	_, err = batch.Exec(c.newContext(), "COMMIT")
-	c.must(errors.Join(err, switchover.Wait()))
-	c.must(c.WaitReady(c.newContext()))
+	testkit.NoError(c.t, errors.Join(err, switchover.Wait()))
+	testkit.NoError(c.t, c.WaitReady(c.newContext()))
 	if now, rows := c.findPrimary(), queryPrimary[int](c, "SELECT count(*) FROM invoices"); now == primary || rows != 1 {
 		c.t.Errorf("%s is primary and has %d rows, want another node than %s and 1", now, rows, primary)
 	}
@@ -126,7 +127,7 @@ func (c appCluster) checkSubscription(name string, killXPD bool) {
 	c.pgctl("pause -y") // prevents a failover while the standbys are cut off
 	senders := queryPrimary[[]int](c, "SELECT array_agg(pid) FROM pg_stat_replication")
 	for _, pid := range senders {
-		c.must(syscall.Kill(pid, syscall.SIGSTOP))
+		testkit.NoError(c.t, syscall.Kill(pid, syscall.SIGSTOP))
 	}
 	for id := range rows {
 		publisher.Exec(0, "INSERT INTO orders VALUES ($1)", id+1)
@@ -135,15 +136,15 @@ func (c appCluster) checkSubscription(name string, killXPD bool) {
 		return queryPrimary[bool](c, "SELECT EXISTS (SELECT FROM pg_stat_activity JOIN pg_stat_subscription USING (pid) WHERE wait_event = 'SyncRep')")
 	})
 	if killXPD {
-		c.must(c.KillXPD(primary))
+		testkit.NoError(c.t, c.KillXPD(primary))
 	}
-	c.must(c.KillPostgres(primary))
+	testkit.NoError(c.t, c.KillPostgres(primary))
 	publisher.WaitUntil(0, "SELECT NOT active FROM pg_replication_slots")
 	if killXPD {
-		c.must(c.StartNode(primary))
+		testkit.NoError(c.t, c.StartNode(primary))
 	}
 	c.pgctl("resume")
-	c.must(c.WaitReady(c.newContext()))
+	testkit.NoError(c.t, c.WaitReady(c.newContext()))
 	if c.findPrimary() == primary {
 		c.t.Fatal("the old primary restarted, so no failover was tested")
 	}
@@ -176,7 +177,7 @@ func (c appCluster) checkAsynchronousSubscriptions() {
 func (c appCluster) checkMigrationGuide() {
 	faulttest.Slow(c.t)
 	page, err := os.ReadFile("../docs/operations/migrating-by-logical-replication.md")
-	c.must(err)
+	testkit.NoError(c.t, err)
 	old := c.startPublisher()
 	runCommands := func(section string) {
 		script := strings.Join(regexp.MustCompile(`(?m)^ {7}\S.*$`).FindAllString(section, -1), "\n")
@@ -195,7 +196,7 @@ func (c appCluster) checkMigrationGuide() {
 	runCommands(copying)
 	old.Exec(0, insert)
 	primary := c.findPrimary()
-	c.must(c.KillPostgres(primary))
+	testkit.NoError(c.t, c.KillPostgres(primary))
 	c.await("a failover", func() bool { return c.findPrimary() != primary })
 	old.Exec(0, insert)
 	runCommands(cutover)
@@ -215,13 +216,6 @@ func (c appCluster) startPublisher() *pgtest.Cluster {
 	return publisher
 }
 
-func (c appCluster) must(err error) {
-	c.t.Helper()
-	if err != nil {
-		c.t.Fatal(err)
-	}
-}
-
 func (c appCluster) newContext() context.Context {
 	ctx, cancel := context.WithTimeout(c.t.Context(), faulttest.Patience)
 	c.t.Cleanup(cancel)
@@ -230,14 +224,14 @@ func (c appCluster) newContext() context.Context {
 
 func (c appCluster) await(event string, happened func() bool) {
 	c.t.Helper()
-	c.must(soonish(c.newContext(), event, happened))
+	testkit.NoError(c.t, testkit.Until(c.newContext(), event, happened))
 }
 
 // pgctl runs a command that must succeed and print the texts. It returns the output on one line.
 func (c appCluster) pgctl(args string, texts ...string) string {
 	c.t.Helper()
 	out, err := pgctl(c.newContext(), c.Env(), strings.Fields(args)...)
-	c.must(err)
+	testkit.NoError(c.t, err)
 	line := strings.Join(strings.Fields(out), " ")
 	for _, text := range texts {
 		if !strings.Contains(line, text) {
@@ -250,7 +244,7 @@ func (c appCluster) pgctl(args string, texts ...string) string {
 func (c appCluster) findPrimary() pgcluster.NodeID {
 	c.t.Helper()
 	id, err := c.Primary(c.newContext())
-	c.must(err)
+	testkit.NoError(c.t, err)
 	return id
 }
 
@@ -258,7 +252,7 @@ func (c appCluster) findPrimary() pgcluster.NodeID {
 func (c appCluster) connect(id pgcluster.NodeID) *pgx.Conn {
 	c.t.Helper()
 	conn, err := c.Admin(c.newContext(), id)
-	c.must(err)
+	testkit.NoError(c.t, err)
 	c.t.Cleanup(func() { _ = conn.Close(context.Background()) })
 	return conn
 }
@@ -269,7 +263,7 @@ func (c appCluster) exec(statements ...string) {
 	defer conn.Close(c.t.Context())
 	for _, sql := range statements {
 		_, err := conn.Exec(c.newContext(), sql)
-		c.must(err)
+		testkit.NoError(c.t, err)
 	}
 }
 
@@ -277,6 +271,6 @@ func queryPrimary[T any](c appCluster, sql string) (value T) {
 	c.t.Helper()
 	conn := c.connect(c.findPrimary())
 	defer conn.Close(c.t.Context())
-	c.must(conn.QueryRow(c.newContext(), sql).Scan(&value))
+	testkit.NoError(c.t, conn.QueryRow(c.newContext(), sql).Scan(&value))
 	return value
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/simulation/localcluster"
 )
 
@@ -28,7 +29,7 @@ func TestSecured_sessions(t *testing.T) { //nolint:paralleltest // see faults_te
 	// visit retries a request until the node responds. It returns the status, and the session cookie if the node set one.
 	visit := func(node int, method, page, session string) (status int, given string) {
 		t.Helper()
-		must(soonish(ctx, "an answer", func() bool {
+		must(testkit.Until(ctx, "an answer", func() bool {
 			body := url.Values{"form": {form}, "token": {c.Token()}}.Encode()
 			req, err := http.NewRequestWithContext(ctx, method, c.URLs()[node]+"/console/"+page, strings.NewReader(body))
 			must(err)
@@ -75,7 +76,7 @@ func TestSecured_sessions(t *testing.T) { //nolint:paralleltest // see faults_te
 	must(c.WaitReady(ctx))
 	revoke, err := c.RenewTokens(ctx)
 	must(err)
-	must(revoke(), soonish(ctx, "the session to end with its token", func() bool {
+	must(revoke(), testkit.Until(ctx, "the session to end with its token", func() bool {
 		status, _ := visit(n1, http.MethodGet, "cluster", third)
 		return status == http.StatusSeeOther
 	}))

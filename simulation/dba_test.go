@@ -9,6 +9,7 @@ import (
 
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/internal/access"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/simulation/localcluster"
 )
@@ -17,7 +18,7 @@ import (
 func awaitOutput(ctx context.Context, t *testing.T, c *localcluster.Cluster, command string, things ...string) {
 	t.Helper()
 	var said string
-	err := soonish(ctx, "pgctl "+command+" to say "+strings.Join(things, ", "), func() bool {
+	err := testkit.Until(ctx, "pgctl "+command+" to say "+strings.Join(things, ", "), func() bool {
 		out, _ := pgctl(ctx, c.Env(), command) // The exit code is not zero while the cluster has a problem.
 		said = strings.Join(strings.Fields(out), " ")
 		for _, thing := range things {
@@ -92,7 +93,7 @@ func TestDBA(t *testing.T) { //nolint:paralleltest // one cluster at a time
 	}
 	run("reclone", "-y", string(old))
 	must(c.WaitReady(ctx))
-	must(soonish(ctx, "doctor to find neither", func() bool {
+	must(testkit.Until(ctx, "doctor to find neither", func() bool {
 		said, _ := pgctl(ctx, c.Env(), "doctor")
 		return !strings.Contains(said, "XPD-D041") && !strings.Contains(said, "XPD-D036")
 	}))

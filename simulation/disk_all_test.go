@@ -16,6 +16,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/xpd-platform/xpd/failover"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/simulation"
 	"github.com/xpd-platform/xpd/simulation/faulttest"
@@ -76,7 +77,7 @@ func (f flood) fillAndDrop(ctx context.Context, name, sql string, check func(con
 			}
 		})
 		// These failures outlast the time after which a primary with a full disk is replaced.
-		if err := soonish(ctx, "the disks to fill", func() bool { return failures.Load() >= 80 }); err != nil {
+		if err := testkit.Until(ctx, "the disks to fill", func() bool { return failures.Load() >= 80 }); err != nil {
 			return err
 		}
 		checked := check(ctx)

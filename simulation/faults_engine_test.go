@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/xpd-platform/xpd/internal/poll"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/simulation"
 	"github.com/xpd-platform/xpd/simulation/faulttest"
@@ -34,9 +35,9 @@ func runEngineFault(t *testing.T, script func(context.Context, engineFault)) sim
 	c := dedicated(t, &bed{}).use(t)
 	r := faulttest.Run(t, c, faulttest.Rules{}, func(ctx context.Context, s *simulation.Session) error {
 		primary, standbys, err := s.Roles(ctx)
-		f.must(err)
+		testkit.NoError(f.t, err)
 		f.Session, f.primary, f.standby = s, primary, standbys[0]
-		f.must(enginetest.CheckReports(ctx, c))
+		testkit.NoError(f.t, enginetest.CheckReports(ctx, c))
 		return s.Disturb(ctx, t.Name(), func(ctx context.Context) error {
 			script(ctx, f)
 			return enginetest.CheckReports(ctx, c)
@@ -44,15 +45,8 @@ func runEngineFault(t *testing.T, script func(context.Context, engineFault)) sim
 	})
 	ctx, cancel := context.WithTimeout(t.Context(), faulttest.Patience)
 	defer cancel()
-	f.must(enginetest.CheckReports(ctx, c)) // Without the load, the check is exact.
+	testkit.NoError(f.t, enginetest.CheckReports(ctx, c)) // Without the load, the check is exact.
 	return r
-}
-
-func (f engineFault) must(err error) {
-	f.t.Helper()
-	if err != nil {
-		f.t.Fatal(err)
-	}
 }
 
 func (f engineFault) await(ctx context.Context, description string, ok func() bool) {
@@ -65,7 +59,7 @@ func (f engineFault) await(ctx context.Context, description string, ok func() bo
 func (f engineFault) readMetric(ctx context.Context, id pgcluster.NodeID, name string) float64 {
 	f.t.Helper()
 	value, err := enginetest.ReadMetric(ctx, f.Cluster, id, name)
-	f.must(err)
+	testkit.NoError(f.t, err)
 	return value
 }
 
@@ -89,7 +83,7 @@ func testEngineSignal(t *testing.T, signal syscall.Signal, cause string) {
 				_ = syscall.Kill(pid, signal) // The engine may have exited.
 			}
 			engine, err := enginetest.CheckReport(ctx, f.Cluster, f.primary)
-			f.must(err)
+			testkit.NoError(f.t, err)
 			hasFallenBack = hasFallenBack || engine == "postgresql"
 			doctor, _ = pgctl(ctx, f.Cluster.Env(), "--json", "doctor") // A warning sets the exit code.
 			return hasFallenBack && strings.Contains(doctor, engineFails)
@@ -98,7 +92,7 @@ func testEngineSignal(t *testing.T, signal syscall.Signal, cause string) {
 			t.Errorf("pgctl doctor does not name the cause %q:\n%s", cause, doctor)
 		}
 		f.Repaired()
-		f.must(enginetest.CheckReports(ctx, f.Cluster))
+		testkit.NoError(f.t, enginetest.CheckReports(ctx, f.Cluster))
 		if restarts, builds := f.readMetric(ctx, f.primary, "restarts_total"), f.readMetric(ctx, f.primary, "builds_total"); restarts == 0 || builds != 1 {
 			t.Errorf("%v restarts and %v builds, want a restart and only the first build", restarts, builds)
 		}
@@ -108,13 +102,13 @@ func testEngineSignal(t *testing.T, signal syscall.Signal, cause string) {
 
 func TestFaults_reportsAfterThePrimaryIsLost(t *testing.T) { //nolint:paralleltest // one cluster runs at a time
 	r := runEngineFault(t, func(ctx context.Context, f engineFault) {
-		f.must(f.Failover(ctx, func() error { return f.Cluster.KillNode(ctx, f.primary) }))
-		f.must(f.AwaitEnrolment(ctx, time.Now()))
-		f.must(enginetest.CheckReports(ctx, f.Cluster, f.primary))
-		f.must(f.Cluster.StartNode(f.primary))
+		testkit.NoError(f.t, f.Failover(ctx, func() error { return f.Cluster.KillNode(ctx, f.primary) }))
+		testkit.NoError(f.t, f.AwaitEnrolment(ctx, time.Now()))
+		testkit.NoError(f.t, enginetest.CheckReports(ctx, f.Cluster, f.primary))
+		testkit.NoError(f.t, f.Cluster.StartNode(f.primary))
 		f.Repaired()
-		f.must(f.Cluster.WaitReady(ctx))
-		f.must(enginetest.CheckReports(ctx, f.Cluster))
+		testkit.NoError(f.t, f.Cluster.WaitReady(ctx))
+		testkit.NoError(f.t, enginetest.CheckReports(ctx, f.Cluster))
 		for _, m := range f.Cluster.Members() {
 			want := 1.0
 			if m.ID == f.primary {
@@ -131,21 +125,21 @@ func TestFaults_reportsAfterThePrimaryIsLost(t *testing.T) { //nolint:parallelte
 func TestFaults_reportCopiesAfterAnErasure(t *testing.T) { //nolint:paralleltest // one cluster runs at a time
 	runEngineFault(t, func(ctx context.Context, f engineFault) {
 		buyer, err := enginetest.AddBuyer(ctx, f.Cluster, f.program)
-		f.must(err)
+		testkit.NoError(f.t, err)
 		oldFiles := map[string]os.FileInfo{}
 		for _, m := range f.Cluster.Members() {
 			file, err := os.Open(filepath.Join(enginetest.Dir(f.Cluster, m.ID), enginetest.CopyFile))
-			f.must(err)
+			testkit.NoError(f.t, err)
 			defer file.Close() // No new file can get the inode of an open file.
 			oldFiles[file.Name()], err = file.Stat()
-			f.must(err)
+			testkit.NoError(f.t, err)
 		}
-		f.must(f.Cluster.KillNode(ctx, f.standby))
-		f.must(buyer.Erase(ctx, f.primary))
-		f.must(enginetest.CheckReports(ctx, f.Cluster, f.standby))
-		f.must(f.Cluster.StartNode(f.standby))
+		testkit.NoError(f.t, f.Cluster.KillNode(ctx, f.standby))
+		testkit.NoError(f.t, buyer.Erase(ctx, f.primary))
+		testkit.NoError(f.t, enginetest.CheckReports(ctx, f.Cluster, f.standby))
+		testkit.NoError(f.t, f.Cluster.StartNode(f.standby))
 		f.Repaired()
-		f.must(buyer.AwaitAbsence(ctx))
+		testkit.NoError(f.t, buyer.AwaitAbsence(ctx))
 
 		// Compression can hide a deleted row from a search of the bytes, so each file must also have been replaced.
 		for path, old := range oldFiles {

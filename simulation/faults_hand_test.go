@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/simulation"
 	"github.com/xpd-platform/xpd/simulation/faulttest"
 )
@@ -99,7 +100,7 @@ func TestF36_PromotedByHand(t *testing.T) { //nolint:paralleltest // the tests s
 				if err := s.AwaitEnrolment(ctx, time.Now()); err != nil {
 					return err
 				}
-				err = soonish(ctx, "the promoted standby to be one again", func() bool {
+				err = testkit.Until(ctx, "the promoted standby to be one again", func() bool {
 					again, err := s.Cluster.Admin(ctx, id)
 					if err != nil {
 						return false

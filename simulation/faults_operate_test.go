@@ -11,6 +11,7 @@ import (
 
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/failover"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/simulation"
 	"github.com/xpd-platform/xpd/simulation/faulttest"
 )
@@ -79,7 +80,7 @@ func awaitMetric(ctx context.Context, s *simulation.Session, text string, want b
 	if err != nil {
 		return err
 	}
-	return soonish(ctx, "a metric "+text, func() bool {
+	return testkit.Until(ctx, "a metric "+text, func() bool {
 		status, body := s.Cluster.Get(ctx, primary, "/metrics")
 		return status == http.StatusOK && strings.Contains(body, text+"\n") == want
 	})
@@ -99,7 +100,7 @@ func disableSyncCommitForXPD(ctx context.Context, s *simulation.Session) error {
 		return err
 	}
 	defer conn.Close(context.WithoutCancel(ctx))
-	return soonish(ctx, "the setting of xpd's role to be taken back", func() bool {
+	return testkit.Until(ctx, "the setting of xpd's role to be taken back", func() bool {
 		var weak bool
 		err := conn.QueryRow(ctx, `
 SELECT EXISTS (SELECT FROM pg_db_role_setting WHERE setrole = 'xpd'::regrole AND setconfig::text LIKE '%synchronous_commit%')`).Scan(&weak)
@@ -256,7 +257,7 @@ func setMaxConnections(ctx context.Context, s *simulation.Session, value string)
 	if _, err := s.Client.ChangeClusterSettings(ctx, change); err != nil {
 		return err
 	}
-	err := soonish(ctx, "the restart to be accepted", func() bool {
+	err := testkit.Until(ctx, "the restart to be accepted", func() bool {
 		_, err := s.Client.RestartCluster(ctx, "", "F42") // refused until every node has written the setting
 		return err == nil
 	})
@@ -264,7 +265,7 @@ func setMaxConnections(ctx context.Context, s *simulation.Session, value string)
 		return err
 	}
 	for _, m := range s.Cluster.Members() {
-		err := soonish(ctx, fmt.Sprintf("max_connections of %s to be %s", m.ID, want), func() bool {
+		err := testkit.Until(ctx, fmt.Sprintf("max_connections of %s to be %s", m.ID, want), func() bool {
 			conn, err := s.Cluster.Admin(ctx, m.ID)
 			if err != nil {
 				return false

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/xpd-platform/xpd/failover"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/simulation"
 	"github.com/xpd-platform/xpd/simulation/faulttest"
@@ -304,7 +305,7 @@ func checkStaleStandbyNotPromoted(ctx context.Context, s *simulation.Session, id
 		}
 		return nil
 	}
-	err := soonish(ctx, "the stale standby to answer", func() bool { return check() != nil || recovering })
+	err := testkit.Until(ctx, "the stale standby to answer", func() bool { return check() != nil || recovering })
 	if err != nil {
 		return err
 	}
@@ -313,7 +314,7 @@ func checkStaleStandbyNotPromoted(ctx context.Context, s *simulation.Session, id
 			return err
 		}
 	}
-	return soonish(ctx, "writes to be blocked for want of another node", func() bool {
+	return testkit.Until(ctx, "writes to be blocked for want of another node", func() bool {
 		st, err := s.Client.Cluster(ctx)
 		if err != nil || st.Level != failover.LevelNoWrites || !strings.Contains(st.Sync, string(fresh)) || strings.Contains(st.Sync, string(id)) {
 			return false
@@ -421,7 +422,7 @@ func checkStaysReadOnly(ctx context.Context, s *simulation.Session, id pgcluster
 		status, _ := s.Cluster.Get(ctx, id, "/healthz")
 		return status == http.StatusOK
 	}
-	if err := soonish(ctx, "xpd of "+string(id)+" to answer", alive); err != nil {
+	if err := testkit.Until(ctx, "xpd of "+string(id)+" to answer", alive); err != nil {
 		return err
 	}
 	for end := time.Now().Add(watched); time.Now().Before(end); {

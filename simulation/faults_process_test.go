@@ -14,6 +14,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/simulation"
 	"github.com/xpd-platform/xpd/simulation/faulttest"
@@ -88,7 +89,7 @@ func pauseXPD(ctx context.Context, s *simulation.Session, id pgcluster.NodeID) (
 
 // awaitUnreachable waits until all other nodes report the node as unreachable.
 func awaitUnreachable(ctx context.Context, s *simulation.Session, id pgcluster.NodeID) error {
-	return soonish(ctx, string(id)+" to be missed", func() bool {
+	return testkit.Until(ctx, string(id)+" to be missed", func() bool {
 		for _, m := range s.Cluster.Members() {
 			if m.ID == id {
 				continue
@@ -169,7 +170,7 @@ func checkDeposedLeaderIdle(ctx context.Context, s *simulation.Session, before u
 
 // awaitLeaderAndPrimary returns the Raft leader, once it is not the primary, and the primary.
 func awaitLeaderAndPrimary(ctx context.Context, s *simulation.Session) (l, primary pgcluster.NodeID, err error) {
-	err = soonish(ctx, "a leader beside the primary", func() bool {
+	err = testkit.Until(ctx, "a leader beside the primary", func() bool {
 		st, err := s.Client.Cluster(ctx)
 		l, primary = st.Leader, st.Primary
 		return err == nil && st.Op == nil && l != "" && primary != "" && l != primary
@@ -253,7 +254,7 @@ func cancelWaiters(ctx context.Context, s *simulation.Session, primary pgcluster
 	defer conn.Close(ctx)
 	total := 0
 	for _, function := range []string{"pg_cancel_backend", "pg_terminate_backend"} {
-		err := soonish(ctx, "commits that wait for standbys", func() bool {
+		err := testkit.Until(ctx, "commits that wait for standbys", func() bool {
 			var n int
 			err := conn.QueryRow(ctx, `
 SELECT count(`+function+`(pid)) FROM pg_stat_activity

@@ -13,6 +13,7 @@ import (
 
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/failover"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/simulation"
 	"github.com/xpd-platform/xpd/simulation/faulttest"
@@ -80,7 +81,7 @@ func restartInPlace(ctx context.Context, s *simulation.Session) error {
 		return err
 	}
 	err := killLeaderAfter(ctx, s, "restart in place", phaseEntered(failover.PhaseStop), func(primary pgcluster.NodeID) error {
-		return soonish(ctx, "the restart to be accepted", func() bool {
+		return testkit.Until(ctx, "the restart to be accepted", func() bool {
 			_, err := s.Client.RestartCluster(ctx, primary, "F22") // refused until every node has written the setting
 			return err == nil
 		})
@@ -137,7 +138,7 @@ func killLeaderAfter(ctx context.Context, s *simulation.Session, what string, m 
 // awaitOperationEnd returns the status once no node reports an operation. It checks every node, because a node that has
 // just started may not know of the operation yet.
 func awaitOperationEnd(ctx context.Context, s *simulation.Session) (st failover.Status, err error) {
-	err = soonish(ctx, "the operation to end", func() bool {
+	err = testkit.Until(ctx, "the operation to end", func() bool {
 		for _, m := range s.Cluster.Members() {
 			var failed error
 			if st, failed = s.Cluster.Status(ctx, m.ID); failed != nil || !isWritableAndIdle(st) {

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/xpd-platform/xpd/internal/released"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/simulation/localcluster"
 )
 
@@ -36,7 +37,7 @@ func TestCompat_hba(t *testing.T) { //nolint:paralleltest // see faults_test.go
 	conn, err := c.Admin(ctx, "n3")
 	must(err)
 	defer conn.Close(ctx)
-	must(soonish(ctx, "n3 to have the rule again", func() bool {
+	must(testkit.Until(ctx, "n3 to have the rule again", func() bool {
 		return conn.QueryRow(ctx, "SELECT FROM pg_hba_file_rules WHERE user_name = '{intern}'").Scan() == nil
 	}))
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/xpd-platform/xpd/failover/lease"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/simulation"
 	"github.com/xpd-platform/xpd/simulation/faulttest"
@@ -87,7 +88,7 @@ func killRaftMajority(ctx context.Context, s *simulation.Session) error {
 	}
 	witness := standbys[0]
 	for node, source := range map[pgcluster.NodeID]string{primary: "quorum", witness: "primary"} {
-		if err := soonish(ctx, fmt.Sprintf("%s to renew its lease from the %s", node, source), func() bool {
+		if err := testkit.Until(ctx, fmt.Sprintf("%s to renew its lease from the %s", node, source), func() bool {
 			_, metrics := s.Cluster.Get(ctx, node, "/metrics")
 			line := fmt.Sprintf(`xpd_lease_renewals_total{outcome="renewed",source=%q}`, source)
 			return strings.Contains(metrics, line) && !strings.Contains(metrics, line+" 0\n")
@@ -114,7 +115,7 @@ func killRaftMajority(ctx context.Context, s *simulation.Session) error {
 		return err
 	}
 	began := time.Now()
-	if err := soonish(ctx, "the primary to notice that its lease is over", func() bool {
+	if err := testkit.Until(ctx, "the primary to notice that its lease is over", func() bool {
 		status, _ := s.Cluster.Get(ctx, primary, "/primary")
 		return status == http.StatusServiceUnavailable
 	}); err != nil {

@@ -16,6 +16,7 @@ import (
 
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/internal/access"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/notify"
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/simulation"
@@ -38,7 +39,7 @@ func (in *inbox) ServeHTTP(_ http.ResponseWriter, r *http.Request) {
 
 func (in *inbox) await(ctx context.Context, t *testing.T, kind notify.Kind, text string) {
 	t.Helper()
-	if err := soonish(ctx, fmt.Sprint("a message of the kind ", kind, " with ", text), func() bool {
+	if err := testkit.Until(ctx, fmt.Sprint("a message of the kind ", kind, " with ", text), func() bool {
 		in.mu.Lock()
 		defer in.mu.Unlock()
 		return slices.ContainsFunc(in.got, func(m notify.Message) bool { return m.Kind == kind && strings.Contains(m.Title(), text) })

@@ -12,6 +12,7 @@ import (
 
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/internal/access"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/simulation"
 	"github.com/xpd-platform/xpd/simulation/localcluster"
@@ -64,7 +65,7 @@ func TestOpenFeature_failover(t *testing.T) { //nolint:paralleltest // see fault
 		t.Fatal(err)
 	}
 	before := len(had)
-	err = soonish(ctx, "another primary", func() bool {
+	err = testkit.Until(ctx, "another primary", func() bool {
 		if err := visit(); err != nil {
 			t.Fatal(err)
 		}

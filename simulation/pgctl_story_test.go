@@ -13,6 +13,7 @@ import (
 
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/failover"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/simulation/localcluster"
 )
@@ -154,7 +155,7 @@ func (d *pgctlRunner) awaitNoLeaderEvent(ctx context.Context, t *testing.T) {
 	ctx, cancel := context.WithTimeout(ctx, readCommandTimeout)
 	defer cancel()
 	var got pgctlResult
-	err := soonish(ctx, "the event", func() bool {
+	err := testkit.Until(ctx, "the event", func() bool {
 		var err error
 		if got, err = d.pgctl(ctx, "history", "--json"); err != nil {
 			return false

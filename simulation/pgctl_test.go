@@ -16,6 +16,7 @@ import (
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/failover"
 	"github.com/xpd-platform/xpd/internal/access"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/simulation/clustertest"
 	"github.com/xpd-platform/xpd/simulation/localcluster"
@@ -74,7 +75,7 @@ func (d *pgctlRunner) resetCluster(ctx context.Context) error {
 			return err
 		}
 		var now client.Cluster
-		err := soonish(ctx, "the Raft leader to leave the primary, and every order to be done", func() bool {
+		err := testkit.Until(ctx, "the Raft leader to leave the primary, and every order to be done", func() bool {
 			now, err = cl.Cluster(ctx)
 			busy := func(n failover.NodeStatus) bool { return n.Doing != nil }
 			return err == nil && now.Level == failover.LevelOK && now.Op == nil && now.Leader != now.Primary &&
@@ -149,7 +150,7 @@ func (d *pgctlRunner) runUntilExpected(ctx context.Context, t *testing.T, s step
 	ctx, cancel := context.WithTimeout(ctx, readCommandTimeout)
 	defer cancel()
 	wrong := errors.New("it was not asked")
-	err := soonish(ctx, "pgctl "+strings.Join(s.args, " "), func() bool {
+	err := testkit.Until(ctx, "pgctl "+strings.Join(s.args, " "), func() bool {
 		got, err := d.pgctl(ctx, s.args...)
 		if err != nil {
 			wrong = err

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/xpd-platform/xpd/failover"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/simulation"
 )
@@ -176,7 +177,7 @@ func (w *logWatch) await(ctx context.Context, parts ...string) (found string, er
 // awaitLeader waits for a Raft leader that is not in exclude, and returns it.
 func awaitLeader(ctx context.Context, s *simulation.Session, exclude ...pgcluster.NodeID) (pgcluster.NodeID, error) {
 	var found pgcluster.NodeID
-	err := soonish(ctx, "a leader", func() bool {
+	err := testkit.Until(ctx, "a leader", func() bool {
 		for _, m := range s.Cluster.Members() {
 			if slices.Contains(exclude, m.ID) {
 				continue
@@ -206,26 +207,12 @@ func readLeader(ctx context.Context, s *simulation.Session, id pgcluster.NodeID)
 
 // awaitStatus waits until a node responds, and returns its view of the cluster.
 func awaitStatus(ctx context.Context, s *simulation.Session, id pgcluster.NodeID) (st failover.Status, err error) {
-	err = soonish(ctx, string(id)+" to answer", func() bool {
+	err = testkit.Until(ctx, string(id)+" to answer", func() bool {
 		var failed error
 		st, failed = s.Cluster.Status(ctx, id)
 		return failed == nil
 	})
 	return st, err
-}
-
-// soonish calls check every 20 ms until it returns true.
-func soonish(ctx context.Context, what string, check func() bool) error {
-	tick := time.NewTicker(20 * time.Millisecond)
-	defer tick.Stop()
-	for !check() {
-		select {
-		case <-ctx.Done():
-			return fmt.Errorf("wait for %s: %w", what, context.Cause(ctx))
-		case <-tick.C:
-		}
-	}
-	return nil
 }
 
 // checkSameEpoch runs steps, and returns an error if the epoch or the primary has changed afterwards.

@@ -12,6 +12,7 @@ import (
 
 	"github.com/xpd-platform/xpd/internal/access"
 	"github.com/xpd-platform/xpd/internal/released"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/simulation/clustertest"
 	"github.com/xpd-platform/xpd/simulation/localcluster"
@@ -56,7 +57,7 @@ func TestSecured_roster(t *testing.T) { //nolint:paralleltest // see faults_test
 	}
 
 	must(c.KillNode(ctx, "n1"), c.KillNode(ctx, "n2"), c.KillNode(ctx, "n3"), c.StartNode("n1"))
-	must(soonish(ctx, "pgctl to get in", func() bool { _, err := audit(0, tokens[2]); return err == nil }))
+	must(testkit.Until(ctx, "pgctl to get in", func() bool { _, err := audit(0, tokens[2]); return err == nil }))
 	for _, revoked := range []string{tokens[1], c.Token(access.RoleDBA)} {
 		if said, err := audit(0, revoked); err == nil || !strings.Contains(said, "revoked") {
 			t.Errorf("pgctl with a revoked token: %v\n%s", err, said)
@@ -94,7 +95,7 @@ func TestCompat_roster(t *testing.T) { //nolint:paralleltest // see faults_test.
 		must(err, os.WriteFile(file, known, 0o600), u.start(filepath.Join(u.old, "xpd")), c.RestartXPD(ctx, "n3"), c.WaitReady(ctx))
 		must(os.WriteFile(file, text, 0o600))
 		var refusal error
-		must(soonish(ctx, "the admin to be let in again", func() bool {
+		must(testkit.Until(ctx, "the admin to be let in again", func() bool {
 			_, refusal = admin.AddToken(ctx, pgcluster.Holder{Name: "early", Roles: []string{"dba"}})
 			return refusal == nil || !strings.Contains(refusal.Error(), "admin")
 		}))

@@ -14,6 +14,7 @@ import (
 
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/internal/access"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/simulation"
 	"github.com/xpd-platform/xpd/simulation/clustertest"
@@ -80,7 +81,7 @@ func renewTokens(ctx context.Context, s *simulation.Session) error {
 	if err := retire(); err != nil {
 		return err
 	}
-	return soonish(ctx, "the old token to be refused", func() bool {
+	return testkit.Until(ctx, "the old token to be refused", func() bool {
 		_, err := old.Cluster(ctx)
 		p, refused := errors.AsType[*client.Problem](err)
 		return refused && p.Status == 401

@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"github.com/xpd-platform/xpd/internal/access"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/simulation/localcluster"
 )
 
@@ -293,7 +294,7 @@ func fillRaftPorts(ctx context.Context, t *testing.T, cluster *localcluster.Clus
 	if standby == before {
 		standby = cluster.Members()[1].ID
 	}
-	err = soonish(ctx, "the crowd", func() bool { return pushed.Load() > 3*idleRaftConnections })
+	err = testkit.Until(ctx, "the crowd", func() bool { return pushed.Load() > 3*idleRaftConnections })
 	if err == nil {
 		err = cluster.RestartXPD(ctx, standby)
 	}

@@ -19,6 +19,7 @@ import (
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/internal/access"
 	"github.com/xpd-platform/xpd/internal/pgtest"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/simulation/localcluster"
 )
@@ -470,7 +471,7 @@ func forgeHeaders(ctx context.Context, t *testing.T, cluster *localcluster.Clust
 		return n
 	}
 	want := 2 * len(cluster.Members())
-	err := soonish(ctx, "the audit", func() bool {
+	err := testkit.Until(ctx, "the audit", func() bool {
 		got = reader.mustSend(ctx, http.MethodGet, "/v1/cluster/audit", cluster.Token(access.RoleDBA), nil, nil)
 		return json.Unmarshal([]byte(got.body), &trail) == nil && of() >= want
 	})

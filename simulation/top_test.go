@@ -27,6 +27,7 @@ import (
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/internal/atomicfile"
 	"github.com/xpd-platform/xpd/internal/certs"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/notify"
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/simulation"
@@ -119,7 +120,7 @@ func (tr faultCase) verify(ctx context.Context, t *testing.T, s *simulation.Sess
 	}()
 	var errs [3]error
 	if in != nil && tr.notified != "" {
-		errs[0] = soonish(troubled, "a message with "+tr.notified, func() bool {
+		errs[0] = testkit.Until(troubled, "a message with "+tr.notified, func() bool {
 			in.mu.Lock()
 			defer in.mu.Unlock()
 			i := slices.IndexFunc(in.got, func(m notify.Message) bool { return strings.Contains(m.Title(), tr.notified) })
@@ -151,7 +152,7 @@ func (tr faultCase) verify(ctx context.Context, t *testing.T, s *simulation.Sess
 func (tr faultCase) await(ctx context.Context, t *testing.T, where string, look func() (string, error)) error {
 	t.Helper()
 	var last string
-	err := soonish(ctx, fmt.Sprintf("%s to show %q", where, tr.shown), func() bool {
+	err := testkit.Until(ctx, fmt.Sprintf("%s to show %q", where, tr.shown), func() bool {
 		text, err := look()
 		if ctx.Err() == nil {
 			last = fmt.Sprint(text, err)
@@ -241,7 +242,7 @@ func keepPoolBusy(ctx context.Context, s *simulation.Session) error {
 		var readers sync.WaitGroup
 		for range 48 {
 			readers.Go(func() {
-				_ = soonish(ctx, "the end", func() bool {
+				_ = testkit.Until(ctx, "the end", func() bool {
 					_, _ = c.UnitHistory(ctx, robot) // Only the load matters.
 					return false
 				})

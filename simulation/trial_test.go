@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/xpd-platform/xpd/failover"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/simulation"
 	"github.com/xpd-platform/xpd/simulation/faulttest"
@@ -84,7 +85,7 @@ func applyWithoutConfirming(ctx context.Context, s *simulation.Session) error {
 		if err != nil {
 			return err
 		}
-		err = soonish(ctx, "it to be taken back", func() bool {
+		err = testkit.Until(ctx, "it to be taken back", func() bool {
 			events, err := s.Client.ClusterHistory(ctx, 5)
 			for _, e := range events {
 				if err == nil && e.Trial != nil && e.Trial.ID == trial.ID && e.Kind == failover.EventTakenBack {

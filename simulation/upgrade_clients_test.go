@@ -16,6 +16,7 @@ import (
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/internal/poll"
 	"github.com/xpd-platform/xpd/internal/released"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/simulation"
 	"github.com/xpd-platform/xpd/simulation/clustertest"
@@ -40,7 +41,7 @@ func upgradeWithClients(t *testing.T, release released.Release) {
 
 	results := &storedResults{format2: f, now: time.Now().UTC()}
 	results.storeFinishedRuns(ctx, release)
-	f.must(f.archive(ctx, u.xpd, results.monthsAgo(2)))
+	testkit.NoError(f.t, f.archive(ctx, u.xpd, results.monthsAgo(2)))
 	results.storeRecentRuns(ctx, release)
 	results.want = f.readReports(ctx)
 	results.checkCoverage(release)
@@ -50,7 +51,7 @@ func upgradeWithClients(t *testing.T, release released.Release) {
 
 	faulttest.Run(t, f.cluster, faulttest.Rules{Patience: 3 * faultTimeout}, func(ctx context.Context, s *simulation.Session) error {
 		primary, standbys, err := s.Roles(ctx)
-		f.must(err)
+		testkit.NoError(f.t, err)
 		nodes := []pgcluster.NodeID{standbys[0], standbys[1], primary}
 		edge, edgeClient := f.startEdge(ctx, filepath.Join(u.old, "xpd"), spool)
 		stop := keepCalling(ctx, t, orders.insert,
@@ -58,15 +59,15 @@ func upgradeWithClients(t *testing.T, release released.Release) {
 			func(ctx context.Context) error { return flags.check(ctx, edgeClient) })
 		defer stop()
 
-		f.must(u.startNew())
+		testkit.NoError(f.t, u.startNew())
 		for _, id := range nodes {
-			f.must(s.Disturb(ctx, "upgrade of "+string(id), func(ctx context.Context) error { return upgradeXPD(ctx, s, id) }))
+			testkit.NoError(f.t, s.Disturb(ctx, "upgrade of "+string(id), func(ctx context.Context) error { return upgradeXPD(ctx, s, id) }))
 			results.expectOn(ctx, "after the upgrade of "+string(id), nodes...)
 			for _, node := range nodes {
-				f.must(flags.check(ctx, f.newStrictClient(f.on(node).url())))
+				testkit.NoError(f.t, flags.check(ctx, f.newStrictClient(f.on(node).url())))
 			}
 			before := orders.acknowledged.Load()
-			f.must(soonish(ctx, "a commit through the pooled endpoint", func() bool { return orders.acknowledged.Load() > before }))
+			testkit.NoError(f.t, testkit.Until(ctx, "a commit through the pooled endpoint", func() bool { return orders.acknowledged.Load() > before }))
 		}
 		f.awaitAggregatesDropped(ctx)
 		results.expectOn(ctx, "without the aggregates", nodes...)
@@ -74,8 +75,8 @@ func upgradeWithClients(t *testing.T, release released.Release) {
 
 		edge.Kill() // The new edge must send the rest of the old edge's spool.
 		edge, edgeClient = f.startEdge(ctx, clustertest.Program(t, "xpd"), spool)
-		f.must(flags.check(ctx, edgeClient))
-		f.must(edge.Stop(ctx))
+		testkit.NoError(f.t, flags.check(ctx, edgeClient))
+		testkit.NoError(f.t, edge.Stop(ctx))
 		shopper.expectStored(ctx, t, s.Client)
 		return orders.checkStored(ctx)
 	})
@@ -104,7 +105,7 @@ func keepCalling(ctx context.Context, t *testing.T, calls ...func(context.Contex
 func (f format2) newStrictClient(url string) *client.Client {
 	f.t.Helper()
 	c, err := client.NewWith([]string{url}, client.Options{Strict: true})
-	f.must(err)
+	testkit.NoError(f.t, err)
 	return c
 }
 
@@ -112,10 +113,10 @@ func (f format2) newStrictClient(url string) *client.Client {
 func (f format2) startEdge(ctx context.Context, program, dir string) (*edgeproc.Process, *client.Client) {
 	f.t.Helper()
 	edge, err := edgeproc.Start(ctx, edgeproc.Options{Program: program, Servers: f.cluster.URLs(), Dir: dir, Flags: []string{"--timeout=1m"}})
-	f.must(err)
+	testkit.NoError(f.t, err)
 	f.t.Cleanup(edge.Kill)
 	_, err = edge.Await(ctx, edgeproc.Status.IsIdle)
-	f.must(err)
+	testkit.NoError(f.t, err)
 	return edge, f.newStrictClient(edge.URL)
 }
 
@@ -141,7 +142,7 @@ func (f format2) storeFlags(ctx context.Context) flagValues {
 	for i := range values {
 		var err error
 		values[i], err = readFlags(ctx, c, i)
-		f.must(err)
+		testkit.NoError(f.t, err)
 	}
 	for _, want := range []string{"rollout=on", "rollout=off", "killed=off", "ranking=on", "ranking=off", "banner=on", "banner=off"} {
 		if !strings.Contains(strings.Join(values, ""), want) {
@@ -184,22 +185,22 @@ type pooledOrders struct {
 func (f format2) connectToPooledEndpoint(ctx context.Context) *pooledOrders {
 	f.t.Helper()
 	status, err := localcluster.WaitEndpoints(ctx, f.cluster)
-	f.must(err)
+	testkit.NoError(f.t, err)
 	admin, err := f.cluster.Admin(ctx, status.Primary)
-	f.must(err)
+	testkit.NoError(f.t, err)
 	defer admin.Close(ctx)
 	for _, sql := range []string{"CREATE ROLE shop LOGIN PASSWORD 'shop'", "CREATE DATABASE shop OWNER shop"} {
 		_, err := admin.Exec(ctx, sql)
-		f.must(err)
+		testkit.NoError(f.t, err)
 	}
 	dsn, err := exec.CommandContext(ctx, clustertest.Program(f.t, "pgctl"), "dsn", "--endpoint=pooled", "--user=shop", "--database=shop", "--server", f.url()).Output()
-	f.must(err)
+	testkit.NoError(f.t, err)
 	pool, err := pgxpool.New(ctx, strings.TrimSpace(string(dsn))+"&default_query_exec_mode=exec&password=shop")
-	f.must(err)
+	testkit.NoError(f.t, err)
 	f.t.Cleanup(pool.Close)
-	f.must(soonish(ctx, "a login on the pooled endpoint", func() bool { return pool.Ping(ctx) == nil }))
+	testkit.NoError(f.t, testkit.Until(ctx, "a login on the pooled endpoint", func() bool { return pool.Ping(ctx) == nil }))
 	_, err = pool.Exec(ctx, "CREATE TABLE orders (id bigint PRIMARY KEY)")
-	f.must(err)
+	testkit.NoError(f.t, err)
 	return &pooledOrders{pool: pool}
 }
 

@@ -18,6 +18,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/xpd-platform/xpd/internal/released"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/simulation/localcluster"
 )
@@ -43,17 +44,10 @@ func (f format2) url() string {
 	return f.cluster.URLs()[node]
 }
 
-func (f format2) must(err error) {
-	f.t.Helper()
-	if err != nil {
-		f.t.Fatal(err)
-	}
-}
-
 func (f format2) toJSON(value any) string {
 	f.t.Helper()
 	text, err := json.Marshal(value)
-	f.must(err)
+	testkit.NoError(f.t, err)
 	return string(text)
 }
 
@@ -138,11 +132,11 @@ func (f format2) simulatePurchases(ctx context.Context, from, to int) {
 func (f format2) queryNumber(ctx context.Context, sql string) (n int64) {
 	f.t.Helper()
 	primary, err := f.cluster.Primary(ctx)
-	f.must(err)
+	testkit.NoError(f.t, err)
 	conn, err := f.cluster.Admin(ctx, primary)
-	f.must(err)
+	testkit.NoError(f.t, err)
 	defer conn.Close(ctx)
-	f.must(conn.QueryRow(ctx, sql).Scan(&n))
+	testkit.NoError(f.t, conn.QueryRow(ctx, sql).Scan(&n))
 	return n
 }
 
@@ -157,7 +151,7 @@ func (f format2) enableAggregates(ctx context.Context, request string) {
 WITH kept AS (INSERT INTO kept_run (run_id, scope, through) SELECT max(id), '', now() FROM run ON CONFLICT DO NOTHING)
 INSERT INTO kept_breakdown (run_id, property, days) SELECT max(id), 'device', 0 FROM run RETURNING run_id`)
 	now := time.Now()
-	f.must(soonish(ctx, "a report from incremental aggregates", func() bool {
+	testkit.NoError(f.t, testkit.Until(ctx, "a report from incremental aggregates", func() bool {
 		report := f.send(ctx, request+"?by=device")
 		through, err := time.Parse(time.RFC3339, fmt.Sprint(report["watermark"]))
 		return err == nil && through.After(now) && report["watermark"] != report["generated_at"] // The two are equal in a report from raw events.
@@ -173,13 +167,13 @@ SELECT (SELECT count(*) FROM pg_class WHERE relname ~ '^(kept_|touched)') + (SEL
 
 func (f format2) awaitAggregatesDropped(ctx context.Context) {
 	f.t.Helper()
-	f.must(soonish(ctx, "the removal of the incremental aggregates", func() bool { return f.countAggregateObjects(ctx) == 0 }))
+	testkit.NoError(f.t, testkit.Until(ctx, "the removal of the incremental aggregates", func() bool { return f.countAggregateObjects(ctx) == 0 }))
 }
 
 // awaitEngine repeats the request for a report until the report engine answers.
 func (f format2) awaitEngine(ctx context.Context, request string) {
 	f.t.Helper()
-	f.must(soonish(ctx, "a report from xpd-engine, which make build builds", func() bool { return f.send(ctx, request)["engine"] == "duckdb" }))
+	testkit.NoError(f.t, testkit.Until(ctx, "a report from xpd-engine, which make build builds", func() bool { return f.send(ctx, request)["engine"] == "duckdb" }))
 }
 
 // read returns the node's responses about the stored objects, keyed by request.

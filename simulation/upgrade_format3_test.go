@@ -13,6 +13,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/simulation/localcluster"
 )
@@ -136,7 +137,7 @@ func (f *format3) expect(ctx context.Context, released map[string]any) {
 // await repeats a request until its response satisfies done, and returns that response.
 func (f format2) await(ctx context.Context, request string, done func(map[string]any) bool) (response map[string]any) {
 	f.t.Helper()
-	if err := soonish(ctx, request, func() bool {
+	if err := testkit.Until(ctx, request, func() bool {
 		response = f.send(ctx, request)
 		return done(response)
 	}); err != nil {

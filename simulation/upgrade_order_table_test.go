@@ -13,6 +13,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/report/content"
 	"github.com/xpd-platform/xpd/simulation/clustertest"
 )
@@ -99,7 +100,7 @@ func (o *orderTable) applyTracking(ctx context.Context, pgctl string) {
 	o.t.Helper()
 	const text = "roles: {shop: {password_credential: shop.password}}\ndatabases: {shop: {owner: shop, tracking: {roles: [shop]}}}\n"
 	file := filepath.Join(o.t.TempDir(), "cluster.yaml")
-	o.must(os.WriteFile(file, []byte(text), 0o600))
+	testkit.NoError(o.t, os.WriteFile(file, []byte(text), 0o600))
 	runReleasedProgram(ctx, o.t, o.cluster, pgctl, "apply", "-y", "-f", file)
 }
 
@@ -107,14 +108,14 @@ func (o *orderTable) applyTracking(ctx context.Context, pgctl string) {
 func (o *orderTable) connect(ctx context.Context) *pgx.Conn {
 	o.t.Helper()
 	primary, err := o.cluster.Primary(ctx)
-	o.must(err)
+	testkit.NoError(o.t, err)
 	admin, err := o.cluster.Admin(ctx, primary)
-	o.must(err)
+	testkit.NoError(o.t, err)
 	defer admin.Close(ctx)
 	config := admin.Config()
 	config.Database = "shop"
 	conn, err := pgx.ConnectConfig(ctx, config)
-	o.must(err)
+	testkit.NoError(o.t, err)
 	return conn
 }
 
@@ -123,7 +124,7 @@ func (o *orderTable) exec(ctx context.Context, sql string, args ...any) {
 	conn := o.connect(ctx)
 	defer conn.Close(ctx)
 	_, err := conn.Exec(ctx, sql, args...)
-	o.must(err)
+	testkit.NoError(o.t, err)
 }
 
 // placeOrders inserts the orders of a period, from one day after start. A tenth of the orders are cancelled from the beginning.
@@ -187,8 +188,8 @@ func (o *orderTable) deliver(ctx context.Context, body string) {
 	defer conn.Close(ctx)
 	var queued int
 	var rejections []string
-	o.must(soonish(ctx, "an empty queue", func() bool {
-		o.must(conn.QueryRow(ctx, `SELECT count(*), ARRAY(SELECT DISTINCT reason FROM xpd.rejected) FROM xpd.queue`).Scan(&queued, &rejections))
+	testkit.NoError(o.t, testkit.Until(ctx, "an empty queue", func() bool {
+		testkit.NoError(o.t, conn.QueryRow(ctx, `SELECT count(*), ARRAY(SELECT DISTINCT reason FROM xpd.rejected) FROM xpd.queue`).Scan(&queued, &rejections))
 		return queued == 0
 	}))
 	if len(rejections) > 0 {
@@ -210,7 +211,7 @@ func (o *orderTable) findLastUpdate(ctx context.Context) (at time.Time) {
 	o.t.Helper()
 	conn := o.connect(ctx)
 	defer conn.Close(ctx)
-	o.must(conn.QueryRow(ctx, `SELECT max(updated_at) FROM orders WHERE path <> 'trigger'`).Scan(&at))
+	testkit.NoError(o.t, conn.QueryRow(ctx, `SELECT max(updated_at) FROM orders WHERE path <> 'trigger'`).Scan(&at))
 	return at
 }
 
@@ -232,7 +233,7 @@ SELECT path || '_' || side, sum(cents), count(*), count(DISTINCT buyer) FROM ord
 		sums[treatment+" sales"], sums[treatment+" orders"], sums[treatment+" buyers"] = sales, orders, buyers
 		return nil
 	})
-	o.must(err)
+	testkit.NoError(o.t, err)
 	return sums
 }
 
@@ -240,7 +241,7 @@ SELECT path || '_' || side, sum(cents), count(*), count(DISTINCT buyer) FROM ord
 func (f format2) sumReport(response map[string]any) orderSums {
 	f.t.Helper()
 	var report content.Report
-	f.must(json.Unmarshal([]byte(f.toJSON(response)), &report))
+	testkit.NoError(f.t, json.Unmarshal([]byte(f.toJSON(response)), &report))
 	sums := orderSums{}
 	for _, m := range report.Metrics {
 		for _, r := range m.Results {

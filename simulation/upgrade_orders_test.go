@@ -14,6 +14,7 @@ import (
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/failover"
 	"github.com/xpd-platform/xpd/internal/released"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/report/months"
 	"github.com/xpd-platform/xpd/simulation"
@@ -38,7 +39,7 @@ func upgradeOrders(t *testing.T, r released.Release) {
 	s := &storedOrders{orderTable: &orderTable{format2: format2{t, c, "n1"}}, archiveDir: t.TempDir()}
 	session := &simulation.Session{Cluster: c}
 	primary, standbys, err := session.Roles(ctx)
-	s.must(err)
+	testkit.NoError(s.t, err)
 
 	s.create(ctx, filepath.Join(u.old, "pgctl"))
 	s.storeFrozenRun(ctx, filepath.Join(u.old, "xpd"))
@@ -46,16 +47,16 @@ func upgradeOrders(t *testing.T, r released.Release) {
 	s.expectTableEverywhere(ctx, "before the upgrade")
 	s.expectStoredResult(ctx)
 
-	s.must(u.startNew())
-	s.must(upgradeXPD(ctx, session, standbys[0]))
+	testkit.NoError(s.t, u.startNew())
+	testkit.NoError(s.t, upgradeXPD(ctx, session, standbys[0]))
 	s.expectStoredResult(ctx)
 	s.changeAndExpect(ctx, "with a new standby")
-	s.must(upgradeXPD(ctx, session, primary))
+	testkit.NoError(s.t, upgradeXPD(ctx, session, primary))
 	s.expectFeedContinues(ctx)
 	s.changeAndExpect(ctx, "with a new primary")
 	s.switchOver(ctx, standbys[1])
 	s.changeAndExpect(ctx, "with an old primary after a new primary")
-	s.must(upgradeXPD(ctx, session, standbys[1]))
+	testkit.NoError(s.t, upgradeXPD(ctx, session, standbys[1]))
 	s.changeAndExpect(ctx, "after the upgrade")
 
 	s.applyTracking(ctx, clustertest.Program(t, "pgctl"))
@@ -211,7 +212,7 @@ func (s *storedOrders) expectFeedContinues(ctx context.Context) {
 		s.t.Fatalf("a run of the feed without new rows changed the number of events from %d to %d", want, got)
 	}
 	cursor, err := time.Parse(time.RFC3339, fmt.Sprint(feed["cursor"]))
-	s.must(err)
+	testkit.NoError(s.t, err)
 	if want := s.findLastUpdate(ctx); !cursor.Truncate(time.Second).Equal(want.Truncate(time.Second)) {
 		s.t.Fatalf("the feed's cursor is %v, want %v", cursor, want)
 	}
@@ -220,19 +221,19 @@ func (s *storedOrders) expectFeedContinues(ctx context.Context) {
 func (s *storedOrders) switchOver(ctx context.Context, to pgcluster.NodeID) {
 	s.t.Helper()
 	c, err := s.cluster.Client()
-	s.must(err)
+	testkit.NoError(s.t, err)
 	_, err = c.Switchover(ctx, to, "compatibility test")
-	s.must(err)
+	testkit.NoError(s.t, err)
 	_, err = s.cluster.WaitStatus(ctx, "the switchover", func(status failover.Status) bool { return status.Primary == to && isWritableAndIdle(status) })
-	s.must(err)
-	s.must(s.cluster.WaitReady(ctx))
+	testkit.NoError(s.t, err)
+	testkit.NoError(s.t, s.cluster.WaitReady(ctx))
 }
 
 // restoreArchive imports the release's archive files with the current xpd, and waits until the frozen run is live again.
 func (s *storedOrders) restoreArchive(ctx context.Context) {
 	s.t.Helper()
 	files, err := os.ReadDir(s.archiveDir)
-	s.must(err)
+	testkit.NoError(s.t, err)
 	args := []string{"import", "archived"}
 	for _, file := range files {
 		args = append(args, filepath.Join(s.archiveDir, file.Name()))

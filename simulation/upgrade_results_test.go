@@ -18,6 +18,7 @@ import (
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/internal/released"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/report/months"
 	"github.com/xpd-platform/xpd/simulation"
@@ -46,27 +47,27 @@ func upgradeFinalResults(t *testing.T, r released.Release) {
 	s := &storedResults{format2: format2{t, c, "n1"}, now: time.Now().UTC()}
 	session := &simulation.Session{Cluster: c}
 	primary, standbys, err := session.Roles(ctx)
-	s.must(err)
+	testkit.NoError(s.t, err)
 	all := []pgcluster.NodeID{standbys[0], primary, standbys[1]}
 
 	s.storeFinishedRuns(ctx, r)
-	s.must(s.archive(ctx, filepath.Join(u.old, "xpd"), s.monthsAgo(2)))
+	testkit.NoError(s.t, s.archive(ctx, filepath.Join(u.old, "xpd"), s.monthsAgo(2)))
 	s.storeRecentRuns(ctx, r)
 	s.want = s.readReports(ctx)
 	s.checkCoverage(r)
 
-	s.must(u.startNew())
-	s.must(upgradeXPD(ctx, session, standbys[0]))
+	testkit.NoError(s.t, u.startNew())
+	testkit.NoError(s.t, upgradeXPD(ctx, session, standbys[0]))
 	s.expectOn(ctx, "with a new standby", all...)
-	s.must(upgradeXPD(ctx, session, primary))
+	testkit.NoError(s.t, upgradeXPD(ctx, session, primary))
 	s.expectOn(ctx, "with a new primary", all...)
-	s.must(s.on(primary).archive(ctx, clustertest.Program(t, "xpd"), s.monthsAgo(1)))
+	testkit.NoError(s.t, s.on(primary).archive(ctx, clustertest.Program(t, "xpd"), s.monthsAgo(1)))
 	if report := s.on(standbys[1]).send(ctx, "GET /v1/experiments/stopped/report"); report["moved_out"] != true {
 		t.Fatalf("the old node does not report the final result: %v", report)
 	}
 	s.want["live/report?by=device"] = s.on(standbys[1]).send(ctx, "GET /v1/experiments/live/report?by=device") // names the missing months
 	s.expectOn(ctx, "after archiving another month", all...)
-	s.must(upgradeXPD(ctx, session, standbys[1]))
+	testkit.NoError(s.t, upgradeXPD(ctx, session, standbys[1]))
 	for _, id := range all {
 		s.on(id).awaitEngine(ctx, "GET /v1/experiments/live/report")
 	}
@@ -82,43 +83,43 @@ func upgradeResults(t *testing.T, r released.Release) {
 	s := &storedResults{format2: format2{t, c, "n1"}, now: time.Now().UTC()}
 	session := &simulation.Session{Cluster: c}
 	primary, standbys, err := session.Roles(ctx)
-	s.must(err)
+	testkit.NoError(s.t, err)
 	all := []pgcluster.NodeID{standbys[0], primary, standbys[1]}
 
 	s.storeFinishedRuns(ctx, r)
-	s.must(s.archive(ctx, filepath.Join(u.old, "xpd"), s.monthsAgo(2)))
+	testkit.NoError(s.t, s.archive(ctx, filepath.Join(u.old, "xpd"), s.monthsAgo(2)))
 	if r.Format < 4 { // Release 0.4 corrected some statistics, so its reading of the older aggregates is the reference.
 		released.Build(t, released.All()[3].Source(t), u.old, "./cmd/xpd")
 		for _, id := range all {
-			s.must(upgradeXPD(ctx, session, id))
+			testkit.NoError(s.t, upgradeXPD(ctx, session, id))
 		}
 	}
 	s.storeRecentRuns(ctx, r)
 	s.want = s.readReports(ctx)
 	s.checkCoverage(r)
 
-	s.must(u.startNew())
-	s.must(upgradeXPD(ctx, session, standbys[0]))
+	testkit.NoError(s.t, u.startNew())
+	testkit.NoError(s.t, upgradeXPD(ctx, session, standbys[0]))
 	s.expectOn(ctx, "with a new standby", all...)
-	s.must(upgradeXPD(ctx, session, primary))
+	testkit.NoError(s.t, upgradeXPD(ctx, session, primary))
 	s.expectOn(ctx, "with a new primary", all...)
 	s.expectAggregatesKept(ctx, primary)
 	s.importUnits(ctx, "live", s.now.AddDate(0, 0, -9), "blue", "green")
 	s.want["live/report"] = s.on(standbys[1]).send(ctx, "GET /v1/experiments/live/report?afresh=1")
 	s.want["live/report?by=device"] = s.on(standbys[1]).send(ctx, "GET /v1/experiments/live/report?afresh=1&by=device")
 	s.expectOn(ctx, "with data that the aggregates lack", standbys[0], primary)
-	s.must(c.StopNode(ctx, standbys[1]))
-	s.must(c.RestartXPD(ctx, primary)) // The primary forgets what the old node has reported.
+	testkit.NoError(s.t, c.StopNode(ctx, standbys[1]))
+	testkit.NoError(s.t, c.RestartXPD(ctx, primary)) // The primary forgets what the old node has reported.
 	s.expectAggregatesKept(ctx, primary)
 
-	s.must(c.StartNode(standbys[1]))
-	s.must(c.WaitReady(ctx))
+	testkit.NoError(s.t, c.StartNode(standbys[1]))
+	testkit.NoError(s.t, c.WaitReady(ctx))
 	s.awaitAggregatesDropped(ctx)
 	for _, id := range all {
 		s.on(id).awaitEngine(ctx, "GET /v1/experiments/live/report")
 	}
 	s.expectOn(ctx, "without the aggregates", all...)
-	s.must(s.archive(ctx, clustertest.Program(t, "xpd"), s.monthsAgo(1)))
+	testkit.NoError(s.t, s.archive(ctx, clustertest.Program(t, "xpd"), s.monthsAgo(1)))
 	s.expectOn(ctx, "after archiving another month", all...)
 }
 
@@ -283,12 +284,12 @@ func (f format2) awaitCleanUp(ctx context.Context) {
 	counter := regexp.MustCompile(`xpd_task_steps_total.*"aggregates".*`)
 	readSteps := func() string {
 		resp, err := http.Get(f.url() + "/metrics")
-		f.must(err)
+		testkit.NoError(f.t, err)
 		defer resp.Body.Close()
 		text, err := io.ReadAll(resp.Body)
-		f.must(err)
+		testkit.NoError(f.t, err)
 		return string(counter.Find(text))
 	}
 	before := readSteps()
-	f.must(soonish(ctx, "a step of the task aggregates", func() bool { return readSteps() != before }))
+	testkit.NoError(f.t, testkit.Until(ctx, "a step of the task aggregates", func() bool { return readSteps() != before }))
 }

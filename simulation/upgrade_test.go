@@ -21,6 +21,7 @@ import (
 	"github.com/xpd-platform/xpd/internal/engine"
 	"github.com/xpd-platform/xpd/internal/pgtest"
 	"github.com/xpd-platform/xpd/internal/released"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/simulation"
 	"github.com/xpd-platform/xpd/simulation/clustertest"
@@ -276,7 +277,7 @@ func readState(ctx context.Context, t *testing.T, c *client.Client) storedState 
 // awaitStoredState is like readState, but waits until the node has the setting that the leader has acknowledged.
 func awaitStoredState(ctx context.Context, t *testing.T, c *client.Client) (a storedState) {
 	t.Helper()
-	if err := soonish(ctx, "the settings", func() bool {
+	if err := testkit.Until(ctx, "the settings", func() bool {
 		a = readState(ctx, t, c)
 		return a.Settings.Postgres["work_mem"] != ""
 	}); err != nil {
@@ -295,7 +296,7 @@ func expectState(ctx context.Context, t *testing.T, c *client.Client, want store
 	waiting, cancel := context.WithTimeout(ctx, readCommandTimeout) // Requests use ctx, so that a timeout cannot hide the diff.
 	defer cancel()
 	var diff string
-	if err := soonish(waiting, "the same answers", func() bool {
+	if err := testkit.Until(waiting, "the same answers", func() bool {
 		diff = cmp.Diff(want, readState(ctx, t, c), alike)
 		return diff == ""
 	}); err != nil {

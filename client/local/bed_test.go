@@ -19,6 +19,7 @@ import (
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/client/local"
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/testkit"
 )
 
 // testEnv is a node on a real PostgreSQL database, with a client and the layer "shop".
@@ -34,26 +35,9 @@ func newTestEnv(tb testing.TB, change ...func(*api.Options)) testEnv {
 	tb.Helper()
 	b := testEnv{TB: tb, pool: apitest.NewDB(tb)}
 	b.Server = apitest.Serve(tb, b.pool, change...)
-	b.c = must(client.New([]string{b.URL}, nil))(tb)
-	must(b.c.CreateLayer(tb.Context(), "shop", "user"))(tb)
+	b.c = testkit.Must(client.New([]string{b.URL}, nil))(tb)
+	testkit.Must(b.c.CreateLayer(tb.Context(), "shop", "user"))(tb)
 	return b
-}
-
-func must[T any](v T, err error) func(testing.TB) T {
-	return func(tb testing.TB) T {
-		tb.Helper()
-		if err != nil {
-			tb.Fatal(err)
-		}
-		return v
-	}
-}
-
-func (b testEnv) check(err error) {
-	b.Helper()
-	if err != nil {
-		b.Fatal(err)
-	}
 }
 
 func user(i int) client.Unit { return client.Unit{Type: "user", ID: fmt.Sprint("u", i)} }
@@ -71,13 +55,13 @@ func (b testEnv) startExperiment(key string, change func(*client.Definition)) {
 	if change != nil {
 		change(&d)
 	}
-	must(b.c.CreateExperiment(b.Context(), d))(b)
+	testkit.Must(b.c.CreateExperiment(b.Context(), d))(b)
 	b.moveExperiment(key, client.Start)
 }
 
 func (b testEnv) moveExperiment(key string, step client.Step) {
 	b.Helper()
-	must(b.c.MoveExperiment(b.Context(), key, step, must(b.c.Experiment(b.Context(), key))(b).Version))(b)
+	testkit.Must(b.c.MoveExperiment(b.Context(), key, step, testkit.Must(b.c.Experiment(b.Context(), key))(b).Version))(b)
 }
 
 func (b testEnv) tryReviseExperiment(ctx context.Context, key string, change func(*client.Definition)) error {
@@ -91,7 +75,7 @@ func (b testEnv) tryReviseExperiment(ctx context.Context, key string, change fun
 
 func (b testEnv) reviseExperiment(key string, change func(*client.Definition)) {
 	b.Helper()
-	b.check(b.tryReviseExperiment(b.Context(), key, change))
+	testkit.NoError(b, b.tryReviseExperiment(b.Context(), key, change))
 }
 
 // assignOnly returns an edit that assigns all new units to the treatment with index no.
@@ -101,7 +85,7 @@ func assignOnly(no int) func(*client.Definition) {
 
 func (b testEnv) countRows(sql string) (n int) {
 	b.Helper()
-	b.check(b.pool.QueryRow(b.Context(), "SELECT count(*) FROM "+sql).Scan(&n))
+	testkit.NoError(b, b.pool.QueryRow(b.Context(), "SELECT count(*) FROM "+sql).Scan(&n))
 	return n
 }
 
@@ -139,7 +123,7 @@ func (b testEnv) openProcess(o local.Options) process {
 		o.Lease = time.Hour
 	}
 	o.Timeout = time.Minute // a busy machine must not make a test fail
-	s.Client = must(local.NewWith(b.Context(), must(client.New([]string{b.URL}, &http.Client{Transport: s.transport}))(b), local.Hurried(o)))(b)
+	s.Client = testkit.Must(local.NewWith(b.Context(), testkit.Must(client.New([]string{b.URL}, &http.Client{Transport: s.transport}))(b), local.Hurried(o)))(b)
 	b.Cleanup(s.kill)
 	s.waitUntilCurrent()
 	return s
@@ -181,26 +165,13 @@ func (s process) waitUntilCurrent() {
 func (s process) waitForRenewal() {
 	s.b.Helper()
 	now := time.Now()
-	s.b.eventually("a renewal", func() bool { since := time.Since(now); return s.Status().Age < since })
-}
-
-func (b testEnv) eventually(what string, condition func() bool) {
-	b.Helper()
-	tick := time.NewTicker(20 * time.Millisecond)
-	defer tick.Stop()
-	for end := time.After(time.Minute); !condition(); {
-		select {
-		case <-tick.C:
-		case <-end:
-			b.Fatal("timed out waiting for: ", what)
-		}
-	}
+	testkit.Await(s.b, "a renewal", func() bool { since := time.Since(now); return s.Status().Age < since })
 }
 
 // treatmentOf returns the unit's treatment in an experiment, or the reason why the unit has none.
 func (s process) treatmentOf(u client.Unit, key string, attributes map[string]any) string {
 	s.b.Helper()
-	return treatmentOrReason(must(s.Ask(s.b.Context(), client.Question{Unit: u, Experiments: []string{key}, Attributes: attributes}))(s.b).Treatment(key))
+	return treatmentOrReason(testkit.Must(s.Ask(s.b.Context(), client.Question{Unit: u, Experiments: []string{key}, Attributes: attributes}))(s.b).Treatment(key))
 }
 
 func treatmentOrReason(t client.Treatment) string {

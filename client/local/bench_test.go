@@ -6,6 +6,7 @@ import (
 
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/client/local"
+	"github.com/xpd-platform/xpd/internal/testkit"
 )
 
 // BenchmarkTwenty evaluates 20 experiments in one request. Each experiment has its own layer, targeting rule and
@@ -14,7 +15,7 @@ func BenchmarkTwenty(b *testing.B) {
 	env := newTestEnv(b)
 	for i := range 20 {
 		key := fmt.Sprint("e", i)
-		must(env.c.CreateLayer(b.Context(), key, "user"))(b)
+		testkit.Must(env.c.CreateLayer(b.Context(), key, "user"))(b)
 		env.startExperiment(key, func(d *client.Definition) { d.Layer, d.Eligible = key, `country in ["DE", "AT"] && age >= 18` })
 	}
 	s := env.openProcess(local.Options{})
@@ -29,14 +30,14 @@ func BenchmarkTwenty(b *testing.B) {
 			ids := make([]client.Unit, units)
 			for i := range ids {
 				ids[i] = user(i)
-				must(s.Ask(b.Context(), client.Question{Unit: ids[i], Attributes: germany}))(b)
+				testkit.Must(s.Ask(b.Context(), client.Question{Unit: ids[i], Attributes: germany}))(b)
 			}
 			asked := s.Status().Asked
 			b.ReportAllocs()
 			for i := 0; b.Loop(); i++ {
 				if i%units == 0 && c.fresh { // Exclude the slower database writes from the measurement.
 					b.StopTimer()
-					env.check(s.Flush(b.Context()))
+					testkit.NoError(env, s.Flush(b.Context()))
 					for j := range ids {
 						ids[j], next = user(next), next+1
 					}

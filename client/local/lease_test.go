@@ -14,13 +14,14 @@ import (
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/client/clienttest"
 	"github.com/xpd-platform/xpd/client/local"
+	"github.com/xpd-platform/xpd/internal/testkit"
 )
 
 func TestEditWaitsForUnreachableProcess(t *testing.T) {
 	t.Parallel()
 	b := newTestEnv(t)
 	b.startExperiment("button", assignOnly(0))
-	must(b.c.CreateLayer(t.Context(), "other", "user"))(t)
+	testkit.Must(b.c.CreateLayer(t.Context(), "other", "user"))(t)
 	b.startExperiment("badge", func(d *client.Definition) { d.Layer = "other" })
 	lost, connected := b.openProcess(local.Options{Name: "web-7"}), b.openProcess(local.Options{Name: "web-8"})
 	lost.transport.cut.Store(true)
@@ -31,8 +32,8 @@ func TestEditWaitsForUnreachableProcess(t *testing.T) {
 		done <- b.tryReviseExperiment(client.WithWaiting(t.Context(), func(p *client.Problem) { waitDetails <- p.Detail }), "button", assignOnly(1))
 	}()
 	connected.waitForStatus("the connected process releases the layer", func(st local.Status) bool { return slices.Equal(st.Asking, []string{"shop"}) })
-	b.eventually("only web-7 is waited for", func() bool {
-		l := must(b.c.Leases().List(t.Context()))(t)
+	testkit.Await(b, "only web-7 is waited for", func() bool {
+		l := testkit.Must(b.c.Leases().List(t.Context()))(t)
 		return len(l) == 2 && l[0].Name == "web-7" && l[0].WaitedFor && !l[1].WaitedFor
 	})
 	if detail := <-waitDetails; !strings.Contains(detail, "web-7") {
@@ -49,7 +50,7 @@ func TestEditWaitsForUnreachableProcess(t *testing.T) {
 	}
 
 	lost.transport.cut.Store(false)
-	b.check(<-done)
+	testkit.NoError(b, <-done)
 	connected.waitUntilCurrent()
 	if got := []string{connected.treatmentOf(user(1), "button", nil), connected.treatmentOf(user(3), "button", nil)}; !slices.Equal(got, []string{"blue", "green"}) {
 		t.Errorf("after the edit, an enrolled and a new unit have %v, want blue and green", got)
@@ -85,15 +86,15 @@ func TestSpooledDecisionsArriveAfterAnEdit(t *testing.T) {
 	dead := b.openProcess(local.Options{Folder: dir})
 	dead.transport.cut.Store(true)
 	for i := range 2 {
-		b.check(dead.Expose(user(i), must(dead.Treatment(t.Context(), user(i), "button"))(t)))
+		testkit.NoError(b, dead.Expose(user(i), testkit.Must(dead.Treatment(t.Context(), user(i), "button"))(t)))
 	}
 	dead.kill()
 	leases := b.c.Leases()
-	b.check(leases.End(t.Context(), must(leases.List(t.Context()))(t)[0].ID))
+	testkit.NoError(b, leases.End(t.Context(), testkit.Must(leases.List(t.Context()))(t)[0].ID))
 	b.reviseExperiment("button", assignOnly(1))
 	other := b.openProcess(local.Options{})
 	other.treatmentOf(user(1), "button", nil)
-	b.check(other.Flush(t.Context()))
+	testkit.NoError(b, other.Flush(t.Context()))
 
 	next := b.openProcess(local.Options{Folder: dir})
 	other.waitUntilCurrent()
@@ -102,8 +103,8 @@ func TestSpooledDecisionsArriveAfterAnEdit(t *testing.T) {
 			t.Errorf("the units have %v, want the treatments that were stored first: blue and green", got)
 		}
 	}
-	b.check(next.Close(t.Context()))
-	if r := must(b.c.Report(t.Context(), "button"))(t); r.LeftOut.Conflicting != 1 || b.countRows("exposure") != 2 {
+	testkit.NoError(b, next.Close(t.Context()))
+	if r := testkit.Must(b.c.Report(t.Context(), "button"))(t); r.LeftOut.Conflicting != 1 || b.countRows("exposure") != 2 {
 		t.Errorf("the report excludes %+v of %d exposures, want the one unit that saw both treatments", r.LeftOut, b.countRows("exposure"))
 	}
 }
@@ -127,7 +128,7 @@ func TestAnswersToRenewalsAreLost(t *testing.T) {
 	s := b.openProcess(local.Options{Lease: time.Second})
 	s.transport.garbled.Store(true)
 	b.reviseExperiment("button", assignOnly(1))
-	b.eventually("the process forwards the request to a node", func() bool { return s.treatmentOf(user(1), "button", nil) == "green" })
+	testkit.Await(b, "the process forwards the request to a node", func() bool { return s.treatmentOf(user(1), "button", nil) == "green" })
 }
 
 // Assignments stay sticky while concurrent requests evaluate overlapping units and edits keep swapping the weights.
@@ -180,10 +181,10 @@ func TestNew(t *testing.T) {
 	cancel()
 	cut := new(faultyTransport)
 	cut.cut.Store(true)
-	if _, err := local.New(ended, must(client.New([]string{"http://127.0.0.1"}, &http.Client{Transport: cut}))(t)); !errors.Is(err, context.Canceled) {
+	if _, err := local.New(ended, testkit.Must(client.New([]string{"http://127.0.0.1"}, &http.Client{Transport: cut}))(t)); !errors.Is(err, context.Canceled) {
 		t.Errorf("New() without a node = %v, want the error of its context", err)
 	}
-	l := must(local.New(t.Context(), c))(t)
+	l := testkit.Must(local.New(t.Context(), c))(t)
 	for _, when := range []string{"open", "closed"} {
 		if got, err := l.Treatment(t.Context(), user(1), "button"); err != nil || got.Treatment != "green" {
 			t.Errorf("%s: Treatment() = %+v, %v, want green from the test service", when, got, err)

@@ -14,6 +14,7 @@ import (
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/client/local"
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/testkit"
 )
 
 const userCount = 60
@@ -25,7 +26,7 @@ func evaluateUsers(b testEnv, evaluate func(context.Context, client.Question) (c
 	b.Helper()
 	var all []client.Answer
 	for i := from; i < to; i++ {
-		all = append(all, must(evaluate(b.Context(), client.Question{Unit: user(i), Attributes: attributes}))(b))
+		all = append(all, testkit.Must(evaluate(b.Context(), client.Question{Unit: user(i), Attributes: attributes}))(b))
 	}
 	return all
 }
@@ -45,12 +46,12 @@ func TestAsk_matchesNodeWithoutRequests(t *testing.T) {
 	t.Parallel()
 	b := newTestEnv(t)
 	targets := b.c.Targets()
-	must(targets.PutSegment(t.Context(), experiment.Segment{Key: "adults", Rule: "age >= 18"}, 0))(t)
-	must(targets.PutDomain(t.Context(), experiment.Domain{
+	testkit.Must(targets.PutSegment(t.Context(), experiment.Segment{Key: "adults", Rule: "age >= 18"}, 0))(t)
+	testkit.Must(targets.PutDomain(t.Context(), experiment.Domain{
 		Key: "half", Parent: "everyone", Slots: slots(0, 5000), Holdout: 2000, Values: map[string]experiment.Value{"font": experiment.IntValue(12)},
 	}, 0))(t)
-	must(targets.CreateLayer(t.Context(), experiment.Layer{Key: "inner", UnitType: "user", Domain: "half"}))(t)
-	must(b.c.CreateLayer(t.Context(), "devices", "device"))(t)
+	testkit.Must(targets.CreateLayer(t.Context(), experiment.Layer{Key: "inner", UnitType: "user", Domain: "half"}))(t)
+	testkit.Must(b.c.CreateLayer(t.Context(), "devices", "device"))(t)
 	b.startExperiment("button", func(d *client.Definition) {
 		d.Slots, d.Eligible = slots(0, 6000), `country == "DE" && segment("adults")`
 	})
@@ -76,15 +77,15 @@ func TestAsk_matchesNodeWithoutRequests(t *testing.T) {
 	}
 	var got, want []client.Answer
 	for _, q := range questions {
-		got = append(got, must(s.Ask(t.Context(), q))(t))
+		got = append(got, testkit.Must(s.Ask(t.Context(), q))(t))
 	}
 	if st := s.Status(); st.Asked != 0 || st.Answered != 150 {
 		t.Errorf("Status() = %+v, want all requests evaluated locally", st)
 	}
-	b.check(s.Flush(t.Context()))
+	testkit.NoError(b, s.Flush(t.Context()))
 	stored := b.countRows("assignment")
 	for _, q := range questions {
-		want = append(want, must(b.askNode(t.Context(), q))(t))
+		want = append(want, testkit.Must(b.askNode(t.Context(), q))(t))
 	}
 	wantSameAnswers(b, "the process", want, got)
 	if now := b.countRows("assignment"); stored != now || stored < 80 {
@@ -117,11 +118,11 @@ func TestEdits(t *testing.T) {
 			b.startExperiment("badge", func(d *client.Definition) { d.Slots = slots(5000, 10000) })
 		},
 		"stopped and kept": func(b testEnv) {
-			must(b.c.StopExperiment(b.Context(), "button", experiment.Outcome{Keep: true}, 0))(b)
+			testkit.Must(b.c.StopExperiment(b.Context(), "button", experiment.Outcome{Keep: true}, 0))(b)
 			b.startExperiment("badge", nil)
 		},
 		"a holdout": func(b testEnv) {
-			must(b.c.Targets().PutDomain(b.Context(), experiment.Domain{Key: "everyone", Holdout: 5000}, 0))(b)
+			testkit.Must(b.c.Targets().PutDomain(b.Context(), experiment.Domain{Key: "everyone", Holdout: 5000}, 0))(b)
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -160,7 +161,7 @@ func TestAsk_forwardsOnlyFilteredUnitsOnce(t *testing.T) {
 	if n := s.countForwarded(round); n != greens {
 		t.Errorf("%d requests were forwarded, want one for each of the %d units with green", n, greens)
 	}
-	b.eventually("all units are served from the cache", func() bool { return s.countForwarded(round) == 0 })
+	testkit.Await(b, "all units are served from the cache", func() bool { return s.countForwarded(round) == 0 })
 }
 
 func TestNewRun(t *testing.T) {
@@ -172,7 +173,7 @@ func TestNewRun(t *testing.T) {
 	b.moveExperiment("button", client.NewRun)
 	s.waitUntilCurrent()
 	got := evaluateUsers(b, s.Ask, 0, userCount, nil)
-	b.check(s.Flush(t.Context()))
+	testkit.NoError(b, s.Flush(t.Context()))
 	if n := b.countRows("assignment"); n != 2*userCount || s.Status().Asked != 0 {
 		t.Errorf("%d assignments and %+v, want those of both runs without a forwarded request", n, s.Status())
 	}
@@ -189,8 +190,8 @@ func TestAsk_withOtherAttributes(t *testing.T) {
 	if got := one.treatmentOf(user(1), "button", nil); got != here {
 		t.Errorf("in the next request, without attributes, the unit has %s, want %s", got, here)
 	}
-	there := treatmentOrReason(must(b.askNode(t.Context(), client.Question{Unit: user(2), Attributes: germany}))(t).Treatment("button"))
-	b.check(one.Flush(t.Context()))
+	there := treatmentOrReason(testkit.Must(b.askNode(t.Context(), client.Question{Unit: user(2), Attributes: germany}))(t).Treatment("button"))
+	testkit.NoError(b, one.Flush(t.Context()))
 	other.waitForRenewal()
 	var got []string
 	asked := other.countForwarded(func() {
@@ -205,16 +206,16 @@ func TestAsk_forwardsWhatNeedsANode(t *testing.T) {
 	t.Parallel()
 	b := newTestEnv(t)
 	targets := b.c.Targets()
-	must(targets.PutSegment(t.Context(), experiment.Segment{Key: "staff"}, 0))(t)
-	must(targets.ListUnits(t.Context(), "staff", "user", []string{"u1"}))(t)
-	b.check(b.Store.Feeding().NameAttributes(t.Context(), []string{"plan"}))
-	must(b.pool.Exec(t.Context(), `INSERT INTO unit_attribute (unit_key, since, attributes) VALUES ($1, now(), '{"plan": "pro"}')`,
+	testkit.Must(targets.PutSegment(t.Context(), experiment.Segment{Key: "staff"}, 0))(t)
+	testkit.Must(targets.ListUnits(t.Context(), "staff", "user", []string{"u1"}))(t)
+	testkit.NoError(b, b.Store.Feeding().NameAttributes(t.Context(), []string{"plan"}))
+	testkit.Must(b.pool.Exec(t.Context(), `INSERT INTO unit_attribute (unit_key, since, attributes) VALUES ($1, now(), '{"plan": "pro"}')`,
 		[16]byte(experiment.Unit(user(1)).Key())))(t)
 	for key, change := range map[string]func(*client.Definition){
 		"listed": func(d *client.Definition) { d.Eligible = `segment("staff")` }, "fed": func(d *client.Definition) { d.Eligible = `plan == "pro"` },
 		"bounded": func(d *client.Definition) { d.MaxUnits = 1000 }, "tried": func(*client.Definition) {},
 	} {
-		must(b.c.CreateLayer(t.Context(), key, "user"))(t)
+		testkit.Must(b.c.CreateLayer(t.Context(), key, "user"))(t)
 		b.startExperiment(key, func(d *client.Definition) { assignOnly(0)(d); change(d); d.Layer = key })
 	}
 	s := b.openProcess(local.Options{})
@@ -228,10 +229,10 @@ func TestAsk_forwardsWhatNeedsANode(t *testing.T) {
 		t.Error("the process forwarded a request that already contains the attribute")
 	}
 	s.treatmentOf(user(3), "tried", nil)
-	b.check(targets.TryTreatment(t.Context(), "tried", user(3), "green"))
+	testkit.NoError(b, targets.TryTreatment(t.Context(), "tried", user(3), "green"))
 	s.waitUntilCurrent()
-	preview := must(targets.Preview(t.Context(), "tried", "green", 1))(t)
-	previewed := must(s.Ask(t.Context(), client.Question{Unit: user(4), Previews: []string{preview.Text}, Experiments: []string{"tried"}}))(t)
+	preview := testkit.Must(targets.Preview(t.Context(), "tried", "green", 1))(t)
+	previewed := testkit.Must(s.Ask(t.Context(), client.Question{Unit: user(4), Previews: []string{preview.Text}, Experiments: []string{"tried"}}))(t)
 	if got := []string{s.treatmentOf(user(3), "tried", nil), treatmentOrReason(previewed.Treatment("tried")), s.treatmentOf(user(4), "tried", nil)}; !slices.Equal(got, []string{"green", "green", "blue"}) {
 		t.Errorf("a tester, a unit with a preview, and the same unit without it have %v", got)
 	}
@@ -249,7 +250,7 @@ func TestImports(t *testing.T) {
 	part := client.AssignmentImport{Experiment: "button", UnitType: "user", Rows: []client.ImportedAssignment{
 		{Unit: "u1", Treatment: "green"}, {Unit: "u2", Treatment: "green"},
 	}}
-	r := must(b.c.LoadAssignments(t.Context(), client.ImportPart{Import: uuid.NewString(), No: 1, Last: true}, part))(t)
+	r := testkit.Must(b.c.LoadAssignments(t.Context(), client.ImportPart{Import: uuid.NewString(), No: 1, Last: true}, part))(t)
 	if r.Inserted != 1 || len(r.Rejected) != 1 {
 		t.Errorf("LoadAssignments() = %+v, want a conflict with the local assignment of u1", r)
 	}
@@ -257,7 +258,7 @@ func TestImports(t *testing.T) {
 		if got := []string{s.treatmentOf(user(1), "button", nil), s.treatmentOf(user(2), "button", nil)}; !slices.Equal(got, []string{"blue", "green"}) {
 			t.Errorf("%s: %v, want blue and green", when, got)
 		}
-		must(b.pool.Exec(t.Context(), "DELETE FROM lease_recall"))(t) // End the recall, because no more parts follow.
+		testkit.Must(b.pool.Exec(t.Context(), "DELETE FROM lease_recall"))(t) // End the recall, because no more parts follow.
 		s.waitUntilCurrent()
 	}
 }
@@ -271,7 +272,7 @@ func TestAlias(t *testing.T) {
 	var had []string
 	for i := range n {
 		had = append(had, one.treatmentOf(user(i), "button", nil))
-		b.check(one.Alias(t.Context(), user(i), user(n+i)))
+		testkit.NoError(b, one.Alias(t.Context(), user(i), user(n+i)))
 		if got := one.treatmentOf(user(n+i), "button", nil); got != had[i] {
 			t.Errorf("after sign-in, user %d has %s, want %s", i, got, had[i])
 		}
@@ -296,10 +297,10 @@ func TestAlias_beforeTheDecision(t *testing.T) {
 	const n = 20
 	had := evaluateUsers(b, s.Ask, 0, n, nil)
 	for i := range n {
-		b.check(b.c.Alias(t.Context(), user(i), user(n+i)))
+		testkit.NoError(b, b.c.Alias(t.Context(), user(i), user(n+i)))
 	}
 	s.transport.dropDecisions.Store(false)
-	b.check(s.Flush(t.Context()))
+	testkit.NoError(b, s.Flush(t.Context()))
 	wantSameAnswers(b, "the process", evaluateUsers(b, b.askNode, n, 2*n, nil), had)
 }
 
@@ -309,15 +310,15 @@ func TestErasedUnitIsStoredAgain(t *testing.T) {
 	b.startExperiment("button", nil)
 	s := b.openProcess(local.Options{})
 	s.treatmentOf(user(1), "button", nil)
-	b.check(s.Flush(t.Context()))
-	must(b.Store.ForgetUnit(t.Context(), experiment.Unit(user(1))))(t)
+	testkit.NoError(b, s.Flush(t.Context()))
+	testkit.Must(b.Store.ForgetUnit(t.Context(), experiment.Unit(user(1))))(t)
 	s.waitUntilCurrent()
-	b.check(s.Expose(user(1), must(s.Treatment(t.Context(), user(1), "button"))(t)))
-	b.check(s.Close(t.Context()))
-	if h := must(b.c.UnitHistory(t.Context(), user(1)))(t); len(h.Assignments) != 1 || h.Assignments[0].ExposedAt == nil {
+	testkit.NoError(b, s.Expose(user(1), testkit.Must(s.Treatment(t.Context(), user(1), "button"))(t)))
+	testkit.NoError(b, s.Close(t.Context()))
+	if h := testkit.Must(b.c.UnitHistory(t.Context(), user(1)))(t); len(h.Assignments) != 1 || h.Assignments[0].ExposedAt == nil {
 		t.Errorf("UnitHistory() = %+v, want an assignment and its exposure", h)
 	}
-	if leases := must(b.c.Leases().List(t.Context()))(t); len(leases) != 0 {
+	if leases := testkit.Must(b.c.Leases().List(t.Context()))(t); len(leases) != 0 {
 		t.Errorf("leases remain after Close: %+v", leases)
 	}
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/xpd-platform/xpd/client/clienttest"
 	"github.com/xpd-platform/xpd/client/local"
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/testkit"
 )
 
 // The test service leases no layers, so every evaluation needs a node. The durations are in virtual time.
@@ -27,7 +28,7 @@ func TestTreatment_timesOutWhileTheLeaseIsValid(t *testing.T) {
 			service := clienttest.New()
 			service.Assign("button", "green", nil)
 			o := local.Options{Lease: time.Hour, Logger: slog.New(slog.DiscardHandler)}
-			l := must(local.NewWith(t.Context(), service.Client(client.Options{GiveUp: giveUp}), o))(t)
+			l := testkit.Must(local.NewWith(t.Context(), service.Client(client.Options{GiveUp: giveUp}), o))(t)
 			service.SetDown(true)
 			began := time.Now()
 			for i := range 20 {
@@ -56,11 +57,11 @@ func TestFlush_storesACountedPurchase(t *testing.T) {
 			b := newTestEnv(t, func(o *api.Options) { o.Now = func() time.Time { return time.Now().Add(behind) } })
 			b.startExperiment("button", nil)
 			s := b.openProcess(local.Options{Recorder: client.RecorderOptions{Every: time.Hour}})
-			b.check(s.Expose(user(1), must(s.Treatment(t.Context(), user(1), "button"))(t)))
-			b.check(s.Record(client.Event{Unit: user(1), Type: "purchase", ItemsTotal: new(int64(1999)), Currency: "EUR"}))
-			b.check(s.Flush(t.Context()))
+			testkit.NoError(b, s.Expose(user(1), testkit.Must(s.Treatment(t.Context(), user(1), "button"))(t)))
+			testkit.NoError(b, s.Record(client.Event{Unit: user(1), Type: "purchase", ItemsTotal: new(int64(1999)), Currency: "EUR"}))
+			testkit.NoError(b, s.Flush(t.Context()))
 			s.kill()
-			h := must(b.c.UnitHistory(t.Context(), user(1)))(t)
+			h := testkit.Must(b.c.UnitHistory(t.Context(), user(1)))(t)
 			if len(h.Events) != 1 || h.Assignments[0].ExposedAt == nil {
 				t.Fatalf("UnitHistory() = %+v, want the exposure and the purchase", h)
 			}
@@ -78,19 +79,19 @@ func TestNewWith_startsFromCachedDefinitions(t *testing.T) {
 	first := b.openProcess(local.Options{Folder: dir})
 	b.startExperiment("button", assignOnly(0)) // the cache must follow edits
 	first.waitUntilCurrent()
-	b.check(first.Close(t.Context()))
+	testkit.NoError(b, first.Close(t.Context()))
 
 	startOffline := func() (process, error) {
 		s := process{b: b, transport: new(faultyTransport)}
 		s.transport.cut.Store(true)
 		ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 		defer cancel()
-		c := must(client.New([]string{b.URL}, &http.Client{Transport: s.transport}))(t)
+		c := testkit.Must(client.New([]string{b.URL}, &http.Client{Transport: s.transport}))(t)
 		var err error
 		s.Client, err = local.NewWith(ctx, c, local.Hurried(local.Options{Folder: dir, Logger: slog.New(slog.DiscardHandler)}))
 		return s, err
 	}
-	s := must(startOffline())(t)
+	s := testkit.Must(startOffline())(t)
 	t.Cleanup(s.kill)
 	for key, want := range map[string]string{"price": "green", "button": string(experiment.ReasonLeaseEnded)} {
 		if got := s.treatmentOf(user(1), key, germany); got != want || !s.Status().Alone {
@@ -106,10 +107,10 @@ func TestNewWith_startsFromCachedDefinitions(t *testing.T) {
 	if got := s.treatmentOf(user(1), "button", nil); got != "green" {
 		t.Errorf("online, button is %s, want green by the new weights", got)
 	}
-	b.check(s.Close(t.Context()))
+	testkit.NoError(b, s.Close(t.Context()))
 
 	for _, unusable := range []string{"", `{"form":1,"vers`, `{"form":1}`, `{"form":999,"version":1,"definitions":{}}`} {
-		b.check(os.WriteFile(filepath.Join(dir, "definitions.json"), []byte(unusable), 0o600))
+		testkit.NoError(b, os.WriteFile(filepath.Join(dir, "definitions.json"), []byte(unusable), 0o600))
 		if _, err := startOffline(); !errors.Is(err, client.ErrUnavailable) {
 			t.Errorf("with the file %q: NewWith() = %v, want ErrUnavailable", unusable, err)
 		}
@@ -122,13 +123,13 @@ func TestTreatment_withAnUnwritableFolder(t *testing.T) {
 	b, dir := newTestEnv(t), filepath.Join(t.TempDir(), "spool")
 	b.startExperiment("button", assignOnly(0))
 	s := b.openProcess(local.Options{Folder: dir})
-	b.eventually("a file replaces the directory", func() bool { return os.RemoveAll(dir) == nil && os.WriteFile(dir, nil, 0o600) == nil })
+	testkit.Await(b, "a file replaces the directory", func() bool { return os.RemoveAll(dir) == nil && os.WriteFile(dir, nil, 0o600) == nil })
 	n := 0
-	b.eventually("a node assigns", func() bool {
+	testkit.Await(b, "a node assigns", func() bool {
 		n++
 		return s.countForwarded(func() { s.treatmentOf(user(n), "button", nil) }) == 1
 	})
-	if b.check(s.Flush(t.Context())); b.countRows("assignment") != n {
+	if testkit.NoError(b, s.Flush(t.Context())); b.countRows("assignment") != n {
 		t.Errorf("%d of %d assignments are stored", b.countRows("assignment"), n)
 	}
 }

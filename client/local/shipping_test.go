@@ -9,20 +9,21 @@ import (
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/client/local"
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/testkit"
 )
 
 func (b testEnv) shipToAudience(key, rule string) {
 	b.Helper()
 	b.startExperiment(key, func(d *client.Definition) { d.Eligible = rule })
-	must(b.c.StopExperiment(b.Context(), key, experiment.Outcome{Ship: "green", TestedAudience: true}, 0))(b)
+	testkit.Must(b.c.StopExperiment(b.Context(), key, experiment.Outcome{Ship: "green", TestedAudience: true}, 0))(b)
 }
 
 func TestShippedToTheTestedAudience(t *testing.T) {
 	t.Parallel()
 	b := newTestEnv(t)
 	targets := b.c.Targets()
-	must(targets.PutSegment(t.Context(), experiment.Segment{Key: "staff"}, 0))(t)
-	must(targets.ListUnits(t.Context(), "staff", "user", []string{user(9).ID}))(t)
+	testkit.Must(targets.PutSegment(t.Context(), experiment.Segment{Key: "staff"}, 0))(t)
+	testkit.Must(targets.ListUnits(t.Context(), "staff", "user", []string{user(9).ID}))(t)
 	b.shipToAudience("price", `country == "DE"`)
 	b.shipToAudience("banner", `!segment("staff") && country == "DE"`)
 	s := b.openProcess(local.Options{Lease: 2 * time.Second})
@@ -53,7 +54,7 @@ func TestShippedToTheTestedAudience_olderClient(t *testing.T) {
 	b := newTestEnv(t)
 	b.shipToAudience("price", `country == "DE"`)
 	b.openProcess(local.Options{}) // the layer's filter is ready when this returns
-	g := must(b.c.Leases().Renew(t.Context(), uuid.NewString(), experiment.Renewal{Form: 1, Name: "older", Seconds: 1, No: 1}))(t)
+	g := testkit.Must(b.c.Leases().Renew(t.Context(), uuid.NewString(), experiment.Renewal{Form: 1, Name: "older", Seconds: 1, No: 1}))(t)
 	if outcome := g.Definitions.Experiments[0].Outcome; len(g.Holds) > 0 || outcome.Ship != "" {
 		t.Errorf("the client holds %v and sees the outcome %+v, want neither", g.Holds, outcome)
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/experiment/pgstore"
 	"github.com/xpd-platform/xpd/experiment/pgstore/internal/storetest"
+	"github.com/xpd-platform/xpd/internal/testkit"
 )
 
 // arrivals is a store that has granted an SDK lease, with the experiment "button". Times are minutes after storetest.Noon.
@@ -41,7 +42,7 @@ func newArrivals(t *testing.T) *arrivals {
 	a := &arrivals{t: t, pool: storetest.NewDB(t)}
 	a.Store = a.startNode()
 	a.start("button")
-	a.must(a.Leases().Renew(t.Context(), uuid.New(), experiment.Renewal{Form: experiment.LeaseForm, Name: "edge", Seconds: 1, No: 1, End: true}))
+	testkit.Must(a.Leases().Renew(t.Context(), uuid.New(), experiment.Renewal{Form: experiment.LeaseForm, Name: "edge", Seconds: 1, No: 1, End: true}))(a.t)
 	a.minutes.Store(100)
 	return a
 }
@@ -58,13 +59,6 @@ func (a *arrivals) start(key string) {
 	storetest.MustRun(a.t, a.Store, onlyControl(key))
 }
 
-func (a *arrivals) must(_ any, err error) {
-	a.t.Helper()
-	if err != nil {
-		a.t.Fatal(err)
-	}
-}
-
 func decided(user, at int, experiments ...string) []experiment.Decided {
 	d := experiment.Decided{Unit: storetest.User(user), At: minute(at)}
 	for _, key := range experiments {
@@ -77,7 +71,7 @@ func decided(user, at int, experiments ...string) []experiment.Decided {
 func (a *arrivals) assign(user, at int) experiment.Written {
 	a.t.Helper()
 	written, err := a.Leases().Write(a.t.Context(), decided(user, at, "button"))
-	a.must(nil, err)
+	testkit.NoError(a.t, err)
 	return written
 }
 
@@ -89,7 +83,7 @@ func (a *arrivals) expose(user, at int) experiment.ExposureResult {
 func (a *arrivals) send(user int, r experiment.ExposureRequest) experiment.ExposureResult {
 	a.t.Helper()
 	results, err := a.Expose(a.t.Context(), storetest.User(user), []experiment.ExposureRequest{r})
-	a.must(nil, err)
+	testkit.NoError(a.t, err)
 	return results[0]
 }
 
@@ -97,7 +91,7 @@ func (a *arrivals) send(user int, r experiment.ExposureRequest) experiment.Expos
 func (a *arrivals) want(user int, want ...string) {
 	a.t.Helper()
 	h, err := a.UnitHistory(a.t.Context(), storetest.User(user))
-	a.must(nil, err)
+	testkit.NoError(a.t, err)
 	var got []string
 	for _, row := range h.Assignments {
 		exposed := "-"
@@ -127,7 +121,7 @@ func TestArrivalOrder_earliestTimesWin(t *testing.T) {
 	nodes := []*pgstore.Store{a.Store, a.startNode()}
 	for user := range users {
 		if user == users/2 { // Other statements apply once any IDs are merged.
-			a.must(nil, a.Alias(t.Context(), storetest.User(-1), storetest.User(-2)))
+			testkit.NoError(a.t, a.Alias(t.Context(), storetest.User(-1), storetest.User(-2)))
 		}
 		var deliveries []func() error
 		assigned, exposed := 100, 100
@@ -154,7 +148,7 @@ func TestArrivalOrder_earliestTimesWin(t *testing.T) {
 		for _, i := range random.Perm(len(deliveries)) {
 			g.Go(deliveries[i])
 		}
-		a.must(nil, g.Wait())
+		testkit.NoError(a.t, g.Wait())
 		a.want(user, fmt.Sprint(assigned, "/", exposed))
 	}
 }
@@ -164,12 +158,12 @@ func TestExpose_duringCommitOfAssignment(t *testing.T) {
 	t.Parallel()
 	a := newArrivals(t)
 	gate, err := a.pool.Begin(t.Context())
-	a.must(nil, err)
+	testkit.NoError(a.t, err)
 	defer func() { _ = gate.Rollback(t.Context()) }()
-	a.must(a.pool.Exec(t.Context(), `
+	testkit.Must(a.pool.Exec(t.Context(), `
 CREATE FUNCTION await_gate() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN PERFORM pg_advisory_xact_lock(1); RETURN NULL; END $$;
-CREATE CONSTRAINT TRIGGER await_gate AFTER INSERT ON assignment INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION await_gate()`))
-	a.must(gate.Exec(t.Context(), `SELECT pg_advisory_xact_lock(1)`))
+CREATE CONSTRAINT TRIGGER await_gate AFTER INSERT ON assignment INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION await_gate()`))(a.t)
+	testkit.Must(gate.Exec(t.Context(), `SELECT pg_advisory_xact_lock(1)`))(a.t)
 	var finished atomic.Int64
 	var g errgroup.Group
 	for i, deliver := range []func() (any, error){
@@ -184,12 +178,12 @@ CREATE CONSTRAINT TRIGGER await_gate AFTER INSERT ON assignment INITIALLY DEFERR
 			return err
 		})
 		for waiting := 0; waiting+int(finished.Load()) <= i; {
-			a.must(nil, gate.QueryRow(t.Context(), `
+			testkit.NoError(a.t, gate.QueryRow(t.Context(), `
 SELECT count(*) FROM pg_locks, pg_sleep(0.01)
 WHERE locktype = 'advisory' AND NOT granted AND database = (SELECT oid FROM pg_database WHERE datname = current_database())`).Scan(&waiting))
 		}
 	}
-	a.must(gate.Rollback(t.Context()), g.Wait())
+	testkit.Must(gate.Rollback(t.Context()), g.Wait())(a.t)
 	a.want(1, "10/11")
 }
 
@@ -214,7 +208,7 @@ func TestExpose_beforeAssignment(t *testing.T) {
 
 	// A visitor signs in before the visitor's assignments arrive.
 	a.expose(4, 21)
-	a.must(nil, a.Alias(t.Context(), storetest.User(4), storetest.User(5)))
+	testkit.NoError(a.t, a.Alias(t.Context(), storetest.User(4), storetest.User(5)))
 	a.assign(4, 20)
 	a.want(5, "20/21")
 	a.expose(4, 11)
@@ -236,7 +230,7 @@ func TestExpose_beforeOverriddenAssignment(t *testing.T) {
 	a.start("overrider") // It sets the same parameter, and the greater key takes precedence.
 	a.expose(1, 11)
 	a.expose(2, 11)
-	a.must(a.Leases().Write(t.Context(), slices.Concat(decided(1, 10, "button", "overrider"), decided(2, 10, "button"), decided(3, 10, "button", "overrider"))))
+	testkit.Must(a.Leases().Write(t.Context(), slices.Concat(decided(1, 10, "button", "overrider"), decided(2, 10, "button"), decided(3, 10, "button", "overrider"))))(a.t)
 	a.wantRows(2, "exposure")
 	a.wantRows(1, "assignment_conflict")
 	a.wantRows(1, "assignment_conflict JOIN unit ON key = unit_key WHERE id = 'u1' AND overridden")
@@ -248,7 +242,7 @@ func TestExpose_arrivesAfterOverridingAssignment(t *testing.T) {
 	a := newArrivals(t)
 	a.start("overrider")
 	for user, exposedAt := range []int{11, 11, 21, 21} {
-		a.must(a.Leases().Write(t.Context(), decided(user, 20, "overrider")))
+		testkit.Must(a.Leases().Write(t.Context(), decided(user, 20, "overrider")))(a.t)
 		if user%2 == 0 {
 			a.assign(user, 10)
 		}
@@ -284,7 +278,7 @@ func TestExpose_afterNewRun(t *testing.T) {
 	a := newArrivals(t)
 	a.assign(1, 10)
 	a.minutes.Store(200)
-	a.must(a.StepExperiment(t.Context(), "button", experiment.Step{NewRun: true}, 0))
+	testkit.Must(a.StepExperiment(t.Context(), "button", experiment.Step{NewRun: true}, 0))(a.t)
 	storetest.MustDecide(t, a.Store, storetest.User(1), "button")
 	a.expose(1, 12)
 	a.want(1, "200/-", "10/12")
@@ -305,10 +299,10 @@ func TestExpose_afterNewRun(t *testing.T) {
 func TestForgetUnit_discardsLateDeliveries(t *testing.T) {
 	t.Parallel()
 	a, ctx := newArrivals(t), t.Context()
-	a.must(nil, a.Alias(ctx, storetest.User(1), storetest.User(2)))
+	testkit.NoError(a.t, a.Alias(ctx, storetest.User(1), storetest.User(2)))
 	a.expose(1, 11)
-	a.must(a.ForgetUnit(ctx, storetest.User(2)))
-	a.must(a.ForgetUnit(ctx, storetest.User(3))) // The store has not heard of this user yet.
+	testkit.Must(a.ForgetUnit(ctx, storetest.User(2)))(a.t)
+	testkit.Must(a.ForgetUnit(ctx, storetest.User(3)))(a.t) // The store has not heard of this user yet.
 	a.minutes.Store(200)
 	for user := 1; user <= 3; user++ {
 		if got := a.expose(user, 99); got.Pending {
@@ -317,8 +311,8 @@ func TestForgetUnit_discardsLateDeliveries(t *testing.T) {
 		if got := a.assign(user, 10); len(got.Rejected) != 1 || got.Stored != 0 {
 			t.Errorf("the assignment was counted as %+v, want rejected", got)
 		}
-		a.must(nil, a.AliasAt(ctx, storetest.User(user), storetest.User(9), minute(99)))
-		a.must(nil, a.AliasAt(ctx, storetest.User(8), storetest.User(user), minute(99)))
+		testkit.NoError(a.t, a.AliasAt(ctx, storetest.User(user), storetest.User(9), minute(99)))
+		testkit.NoError(a.t, a.AliasAt(ctx, storetest.User(8), storetest.User(user), minute(99)))
 	}
 	for _, table := range []string{"unit", "assignment", "exposure", "early_exposure", "erasure JOIN alias ON unit_hash = erasure_hash(unit_key)"} {
 		a.wantRows(0, table)
@@ -335,7 +329,7 @@ func TestForgetUnit_discardsLateDeliveries(t *testing.T) {
 	a.expose(1, 99)
 	a.want(1, "150/-")
 	a.expose(1, 151)
-	a.must(nil, a.AliasAt(ctx, storetest.User(1), storetest.User(2), minute(152)))
+	testkit.NoError(a.t, a.AliasAt(ctx, storetest.User(1), storetest.User(2), minute(152)))
 	a.want(2, "150/151")
 }
 
@@ -346,14 +340,14 @@ func TestForgetUnit_discardsEarlierImportedAssignments(t *testing.T) {
 	in := experiment.AssignmentImport{Experiment: "button", UnitType: storetest.User(1).Type, Exposed: true, Rows: []experiment.ImportedAssignment{
 		{Unit: storetest.User(1), Treatment: "control", At: minute(10)}, {Unit: storetest.User(2), Treatment: "control"}, {Unit: storetest.User(3), Treatment: "control"},
 	}}
-	a.must(a.ImportAssignments(ctx, in))
-	a.must(a.ForgetUnit(ctx, storetest.User(1)))
-	a.must(a.ForgetUnit(ctx, storetest.User(2)))
+	testkit.Must(a.ImportAssignments(ctx, in))(a.t)
+	testkit.Must(a.ForgetUnit(ctx, storetest.User(1)))(a.t)
+	testkit.Must(a.ForgetUnit(ctx, storetest.User(2)))(a.t)
 	a.minutes.Store(200)
 	small, err := a.ImportAssignments(ctx, in)
-	a.must(nil, err)
+	testkit.NoError(a.t, err)
 	large, err := a.LoadAssignments(ctx, experiment.ImportPart{Import: uuid.New(), No: 1, Last: true}, in)
-	a.must(nil, err)
+	testkit.NoError(a.t, err)
 	for _, got := range []experiment.ImportResult{small, large} {
 		if got.Inserted != 0 || len(got.Rejected) != 0 || len(got.Remarks) != 1 {
 			t.Errorf("the repeated import returned %+v, want only a warning", got)
@@ -363,7 +357,7 @@ func TestForgetUnit_discardsEarlierImportedAssignments(t *testing.T) {
 	a.wantRows(1, "unit")
 
 	in.Rows[0].At = minute(150) // The user returns.
-	a.must(a.ImportAssignments(ctx, in))
+	testkit.Must(a.ImportAssignments(ctx, in))(a.t)
 	a.want(1, "150/150")
 }
 
@@ -377,7 +371,7 @@ func TestForgetUnit_changesExposureEpoch(t *testing.T) {
 			t.Errorf("the epoch is %d after the epochs %v", epoch, epochs)
 		}
 		epochs = append(epochs, epoch)
-		a.must(a.ForgetUnit(t.Context(), storetest.User(1)))
+		testkit.Must(a.ForgetUnit(t.Context(), storetest.User(1)))(a.t)
 	}
 }
 
@@ -385,10 +379,10 @@ func TestEarlyExposures_expire(t *testing.T) {
 	t.Parallel()
 	a := newArrivals(t)
 	a.expose(1, 11)
-	a.must(a.pool.Exec(t.Context(), `
+	testkit.Must(a.pool.Exec(t.Context(), `
 UPDATE early_exposure SET received_at = now() - interval '6 days';
-INSERT INTO early_exposure SELECT gen_random_uuid(), now(), now(), now() - interval '8 days', 1 FROM generate_series(1, 6000)`))
-	a.must(nil, a.ExpireEarlyExposures(t.Context()))
+INSERT INTO early_exposure SELECT gen_random_uuid(), now(), now(), now() - interval '8 days', 1 FROM generate_series(1, 6000)`))(a.t)
+	testkit.NoError(a.t, a.ExpireEarlyExposures(t.Context()))
 	a.wantRows(1, "early_exposure")
 	a.assign(1, 10)
 	a.want(1, "10/11")
@@ -410,7 +404,7 @@ func TestArrivalOrder_assignmentOfLostRun(t *testing.T) {
 		if written := a.assign(10+user, -1); written.Stored != 1 {
 			t.Errorf("an assignment in the %s run from a clock that is a minute behind: %+v", run, written)
 		}
-		a.must(a.StepExperiment(t.Context(), "button", experiment.Step{NewRun: true}, 0))
+		testkit.Must(a.StepExperiment(t.Context(), "button", experiment.Step{NewRun: true}, 0))(a.t)
 	}
 }
 
@@ -419,7 +413,7 @@ func TestArrivalOrder_assignmentOfLostVersion(t *testing.T) {
 	t.Parallel()
 	a := newArrivals(t)
 	a.rewinds.Store(1)
-	a.must(a.StepExperiment(t.Context(), "button", experiment.Step{}, 0))
+	testkit.Must(a.StepExperiment(t.Context(), "button", experiment.Step{}, 0))(a.t)
 	for version, want := range map[int]int{2: 1, 3: 0, 10003: 1} {
 		d := decided(version, 0, "button")
 		d[0].Treatments[0].Version = int64(version)

@@ -13,6 +13,7 @@ import (
 
 	"github.com/xpd-platform/xpd/failover"
 	"github.com/xpd-platform/xpd/failover/raftstore"
+	"github.com/xpd-platform/xpd/internal/testkit"
 )
 
 func TestReaddress_allNodesMove(t *testing.T) {
@@ -44,7 +45,7 @@ func TestReaddress_allNodesMove(t *testing.T) {
 		g.changeGroup(failover.GroupMove, failover.Server{ID: m.ID, Addr: m.RaftAddr()})
 	}
 	for _, n := range g.nodes {
-		eventually(t, "end of the detours", func() bool { return len(n.Readdressed()) == 0 })
+		testkit.Await(t, "end of the detours", func() bool { return len(n.Readdressed()) == 0 })
 		g.awaitVoters(n, "n1", "n2", "n3")
 	}
 	g.expectStateOnAllNodes(newState(3), g.save(newState(3)))

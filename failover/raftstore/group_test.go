@@ -10,6 +10,7 @@ import (
 	"github.com/xpd-platform/xpd/failover"
 	"github.com/xpd-platform/xpd/failover/raftstore"
 	"github.com/xpd-platform/xpd/internal/pgtest"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
@@ -36,7 +37,7 @@ func (g *group) changeGroup(step failover.GroupStep, s failover.Server) {
 // awaitVoters waits until node n knows exactly the given voters.
 func (g *group) awaitVoters(n *node, want ...pgcluster.NodeID) {
 	g.t.Helper()
-	eventually(g.t, "group of the voters wanted", func() bool {
+	testkit.Await(g.t, "group of the voters wanted", func() bool {
 		var got []pgcluster.NodeID
 		for _, s := range n.Servers() {
 			if s.Voter {
@@ -63,7 +64,7 @@ func TestStore_groupGrowsAndShrinks(t *testing.T) {
 	g.awaitVoters(g.nodes["n4"], "n1", "n2", "n3", "n4")
 
 	for _, id := range []pgcluster.NodeID{"n1", "n2"} {
-		eventually(t, "another leader", func() bool {
+		testkit.Await(t, "another leader", func() bool {
 			l := g.awaitLeader()
 			return g.idOf(l) != id || l.TransferLeadership(t.Context(), "n4") == nil
 		})

@@ -17,6 +17,7 @@ import (
 	"github.com/xpd-platform/xpd/failover"
 	"github.com/xpd-platform/xpd/failover/raftstore"
 	"github.com/xpd-platform/xpd/internal/pgtest"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
@@ -97,7 +98,7 @@ func (g *group) stop(id pgcluster.NodeID) {
 func (g *group) awaitLeader() *node {
 	g.t.Helper()
 	var found *node
-	eventually(g.t, "a leader", func() bool {
+	testkit.Await(g.t, "a leader", func() bool {
 		for _, n := range g.nodes {
 			if _, err := n.Barrier(g.t.Context()); err == nil {
 				found = n
@@ -122,23 +123,6 @@ func (g *group) idOf(n *node) pgcluster.NodeID {
 // waitTimeout is generous, because the tests can run on a busy machine.
 const waitTimeout = time.Minute
 
-// eventually polls until ok returns true, and fails the test after waitTimeout. It is for conditions that have no
-// notification.
-func eventually(t *testing.T, what string, ok func() bool) {
-	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
-	defer cancel()
-	tick := time.NewTicker(10 * time.Millisecond)
-	defer tick.Stop()
-	for !ok() {
-		select {
-		case <-ctx.Done():
-			t.Fatalf("timed out waiting for %s", what)
-		case <-tick.C:
-		}
-	}
-}
-
 func newState(ops uint64) failover.State {
 	return failover.State{
 		Members:  []pgcluster.Member{{ID: "n1", Host: "127.0.0.1"}},
@@ -151,7 +135,7 @@ func newState(ops uint64) failover.State {
 // the new leader.
 func (g *group) onLeader(f func(l *node) error) {
 	g.t.Helper()
-	eventually(g.t, "leader that stays one", func() bool {
+	testkit.Await(g.t, "leader that stays one", func() bool {
 		err := f(g.awaitLeader())
 		if errors.Is(err, failover.ErrNotLeader) || errors.Is(err, failover.ErrUncertain) {
 			return false
@@ -364,7 +348,7 @@ func TestStore_handsLeadershipOver(t *testing.T) {
 func TestStore_leaderWithoutMajority(t *testing.T) {
 	t.Parallel()
 	g := startGroup(t)
-	eventually(t, "leader that notices by a Save", func() bool {
+	testkit.Await(t, "leader that notices by a Save", func() bool {
 		index := g.save(newState(1))
 		l := g.awaitLeader()
 		for _, m := range g.members {

@@ -18,6 +18,7 @@ import (
 
 	"github.com/xpd-platform/xpd/failover/raftstore"
 	"github.com/xpd-platform/xpd/internal/certs"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
@@ -148,10 +149,10 @@ func TestTLS_foreignNodeStaysOut(t *testing.T) {
 	makeCerts(t, foreign, false)
 	s := startTLSGroup(t, dir, map[pgcluster.NodeID]string{"n3": foreign}, "")
 	index := s.save(newState(1))
-	eventually(t, "refusal by a node", func() bool {
+	testkit.Await(t, "refusal by a node", func() bool {
 		return s.logs["n1"].contains("refused") || s.logs["n2"].contains("refused")
 	})
-	eventually(t, "refusal by the foreign node", func() bool { return s.logs["n3"].contains("refused") })
+	testkit.Await(t, "refusal by the foreign node", func() bool { return s.logs["n3"].contains("refused") })
 	if _, at := s.nodes["n3"].State(); at != 0 {
 		t.Errorf("the foreign node has applied index %d", at)
 	}

@@ -24,6 +24,7 @@ import (
 	"github.com/xpd-platform/xpd/feed/source"
 	"github.com/xpd-platform/xpd/internal/pgtest"
 	"github.com/xpd-platform/xpd/internal/poll"
+	"github.com/xpd-platform/xpd/internal/testkit"
 )
 
 // fixture is a database with the feed "f", which loads the files of a directory in parts of two lines.
@@ -54,13 +55,6 @@ func newFixture(t *testing.T) *fixture {
 	b.Store = loader.Store{DB: pgtest.DB{Pool: b.pool}, Now: func() time.Time { return time.Now().Add(time.Duration(b.ahead.Load())) }}
 	b.node = apitest.Serve(t, b.pool, func(o *api.Options) { o.DB = retryingDB{pgtest.DB{Pool: b.pool}} })
 	return b
-}
-
-func (b *fixture) must(err error) {
-	b.t.Helper()
-	if err != nil {
-		b.t.Fatal(err)
-	}
 }
 
 // startRunner starts the feed runner of one node. It returns the runner and a function that stops the runner.
@@ -97,14 +91,14 @@ func (b *fixture) applyFeed(text string) {
 		}
 	}
 	f, err := feed.Parse("name: f\n" + text)
-	b.must(err)
-	b.must(b.Apply(b.t.Context(), f))
+	testkit.NoError(b.t, err)
+	testkit.NoError(b.t, b.Apply(b.t.Context(), f))
 }
 
 // writeFile writes a file to the feed's directory. Each space in lines becomes a line break.
 func (b *fixture) writeFile(name, lines string) {
 	b.t.Helper()
-	b.must(os.WriteFile(filepath.Join(b.dir, name), []byte(strings.ReplaceAll(lines, " ", "\n")+"\n"), 0o600))
+	testkit.NoError(b.t, os.WriteFile(filepath.Join(b.dir, name), []byte(strings.ReplaceAll(lines, " ", "\n")+"\n"), 0o600))
 }
 
 func (b *fixture) awaitFeed(what string, ok func(client.Feed) bool) (f client.Feed) {
@@ -125,7 +119,7 @@ func (b *fixture) awaitFeed(what string, ok func(client.Feed) bool) (f client.Fe
 // returns the feed.
 func (b *fixture) awaitRuns(call error) client.Feed {
 	b.t.Helper()
-	b.must(call)
+	testkit.NoError(b.t, call)
 	return b.awaitFeed("the run", func(f client.Feed) bool { return f.Answered >= f.Asked })
 }
 
@@ -136,14 +130,14 @@ func (b *fixture) runFeed() client.Feed {
 
 func (b *fixture) query(sql string) (text string) {
 	b.t.Helper()
-	b.must(b.pool.QueryRow(b.t.Context(), `SELECT coalesce(string_agg(q::text, ' '), '') FROM (`+sql+`) q`).Scan(&text))
+	testkit.NoError(b.t, b.pool.QueryRow(b.t.Context(), `SELECT coalesce(string_agg(q::text, ' '), '') FROM (`+sql+`) q`).Scan(&text))
 	return strings.NewReplacer("(", "", ")", "").Replace(text)
 }
 
 func (b *fixture) execute(sql string, args ...any) {
 	b.t.Helper()
 	_, err := b.pool.Exec(b.t.Context(), sql, args...)
-	b.must(err)
+	testkit.NoError(b.t, err)
 }
 
 func (b *fixture) expectQuery(sql, want string) {

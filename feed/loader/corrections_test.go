@@ -22,6 +22,7 @@ import (
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/client/csvimport"
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/pipeline"
 	"github.com/xpd-platform/xpd/pipeline/outbox"
 	"github.com/xpd-platform/xpd/report"
@@ -48,7 +49,7 @@ func (b *fixture) newFeedLoader() orderLoader {
 // newImportLoader returns an orderLoader that does what xpd import and the console's upload do.
 func (b *fixture) newImportLoader(change ...func(*csvimport.Events)) orderLoader {
 	c, err := client.New([]string{b.node.URL}, nil)
-	b.must(err)
+	testkit.NoError(b.t, err)
 	how := csvimport.Events{UnitType: "user", UnitColumn: "u", OccurredAtColumn: "at", ItemsTotalColumn: "sum", Currency: "EUR", OrderColumn: "o"}
 	how.WholeAmounts = "major"
 	for _, f := range change {
@@ -57,7 +58,7 @@ func (b *fixture) newImportLoader(change ...func(*csvimport.Events)) orderLoader
 	path := filepath.Join(b.t.TempDir(), "orders.csv")
 	return func(lines ...string) (remarks string) {
 		b.t.Helper()
-		b.must(os.WriteFile(path, []byte("o,u,at,sum\n"+strings.Join(lines, "\n")), 0o600))
+		testkit.NoError(b.t, os.WriteFile(path, []byte("o,u,at,sum\n"+strings.Join(lines, "\n")), 0o600))
 		o := csvimport.Options{File: path, Rejects: path + ".rejects", Remark: func(text string) { remarks += text + "; " }}
 		result, err := csvimport.ImportEvents(b.t.Context(), c, o, how)
 		if err != nil || result.Rejected > 0 || result.Inserted+result.Present != result.Lines {
@@ -73,7 +74,7 @@ func (b *fixture) readOrder(order string) string {
 	rows, err := b.pool.Query(b.t.Context(), `
 		SELECT coalesce(u.id, 'erased'), items_total, occurred_at, received_at FROM event e LEFT JOIN unit u ON u.key = e.unit_key
 		WHERE order_id = $1 AND e.type = 'purchase' AND items_total >= 0`, order)
-	b.must(err)
+	testkit.NoError(b.t, err)
 	var buyer string
 	var total experiment.OrderTotal
 	totals := map[string][]experiment.OrderTotal{}
@@ -81,8 +82,8 @@ func (b *fixture) readOrder(order string) string {
 		totals[buyer] = append(totals[buyer], total)
 		return nil
 	})
-	b.must(err)
-	b.must(rows.Err())
+	testkit.NoError(b.t, err)
+	testkit.NoError(b.t, rows.Err())
 	var all []string
 	for _, buyer := range slices.Sorted(maps.Keys(totals)) {
 		all = append(all, fmt.Sprint(buyer, "=", experiment.Standing(totals[buyer]).ItemsTotal/100))
@@ -169,8 +170,8 @@ func TestOrders_filesDoNotOverruleOthers(t *testing.T) {
 	ctx, store, load := t.Context(), b.node.Store, b.newImportLoader()
 	void := func(where string) {
 		id, err := experiment.ParseEventID(b.query(`SELECT id FROM event WHERE ` + where))
-		b.must(err)
-		b.must(store.VoidEvent(t.Context(), id))
+		testkit.NoError(b.t, err)
+		testkit.NoError(b.t, store.VoidEvent(t.Context(), id))
 	}
 
 	load(orderLine("api", "ann:100"))
@@ -178,7 +179,7 @@ func TestOrders_filesDoNotOverruleOthers(t *testing.T) {
 		ID: experiment.EventID(uuid.New()), Unit: experiment.Unit{Type: "user", ID: "ann"}, Type: "purchase", Order: "api",
 		OccurredAt: time.Date(2026, 1, 1, 10, 0, 0, 0, time.UTC), ItemsTotal: new(int64(6000)), Currency: "EUR",
 	}})
-	b.must(err)
+	testkit.NoError(b.t, err)
 	load(orderLine("api", "ann:100"))
 	b.expectOrder("api", "ann=60")
 
@@ -196,7 +197,7 @@ func TestOrders_filesDoNotOverruleOthers(t *testing.T) {
 	load(orderLine("erased", "eva:100"))
 	load(orderLine("erased", "ben:100"))
 	_, err = store.ForgetUnit(ctx, experiment.Unit{Type: "user", ID: "eva"})
-	b.must(err)
+	testkit.NoError(b.t, err)
 	load(orderLine("erased", "eva:100"))
 	b.expectOrder("erased", "ben=100")
 
@@ -314,7 +315,7 @@ func TestReload_changesNoOrderAndSkipsArchivedMonths(t *testing.T) {
 	load := b.newFeedLoader()
 	load(orderLine("amount", "ann:100"), orderLine("buyer", "ann:100"), "old,ann,2025-05-01T00:00:00Z,5")
 	old := time.Now().Add(-48 * time.Hour)
-	b.must(os.Chtimes(b.dir+"/001.csv", old, old))
+	testkit.NoError(b.t, os.Chtimes(b.dir+"/001.csv", old, old))
 	load(orderLine("amount", "ann:60"), orderLine("buyer", "ben:100"))
 	b.execute(`DELETE FROM event WHERE order_id = 'old'; INSERT INTO moved_month VALUES ('2025-05', now(), 1, 0)`)
 
@@ -345,7 +346,7 @@ func TestUpgrade_loadsNothingAgain(t *testing.T) {
 	const line = "K1,ann,2026-01-01T00:00:00Z,100"
 	b.writeFile("a.csv", "o,u,at,sum "+line)
 	info, err := os.Stat(b.dir + "/a.csv")
-	b.must(err)
+	testkit.NoError(b.t, err)
 	ann := [16]byte(experiment.Unit{Type: "user", ID: "ann"}.Key())
 	b.execute(`INSERT INTO unit VALUES ($1, 'user', 'ann')`, ann)
 	b.execute(`INSERT INTO event (id, unit_key, type, occurred_at, received_at, items_total, currency, order_id, sender)
@@ -420,9 +421,9 @@ func (b *fixture) startSink() *recordingSink {
 	wg.Go(func() { _ = runner.Run(b.t.Context()) })
 	b.t.Cleanup(wg.Wait)
 	definition, err := pipeline.Sink{Name: "lake", To: "https://sink.example/lake", Tables: []string{"events", "units"}}.Checked()
-	b.must(err)
+	testkit.NoError(b.t, err)
 	definition.Every = 0
-	b.must(store.Add(b.t.Context(), definition, nil, true))
+	testkit.NoError(b.t, store.Add(b.t.Context(), definition, nil, true))
 	return sink
 }
 
@@ -433,19 +434,19 @@ func TestOrders_reportsAndSinksShowCorrections(t *testing.T) {
 	b := newFixture(t)
 	ctx, store, buyers := t.Context(), b.node.Store, []string{"ann", "ben"}
 	_, err := store.CreateLayer(ctx, experiment.Layer{Key: "l", UnitType: "user"})
-	b.must(err)
+	testkit.NoError(b.t, err)
 	_, err = store.CreateExperiment(ctx, experiment.Definition{
 		Key: "e", Layer: "l", Treatments: []experiment.Treatment{{Key: "ann", Control: true, Weight: 1}, {Key: "ben", Weight: 1}},
 		Metrics: []experiment.Metric{{Key: "sales", Kind: experiment.MetricSales, Event: "purchase"}},
 	})
-	b.must(err)
+	testkit.NoError(b.t, err)
 	_, err = store.MoveExperiment(ctx, "e", experiment.StateRunning, 0)
-	b.must(err)
+	testkit.NoError(b.t, err)
 	exposed := time.Now().Add(-2 * time.Hour)
 	for _, buyer := range buyers { // Each treatment has one unit, so the treatment's mean is that unit's sales.
 		rows := []experiment.ImportedAssignment{{Unit: experiment.Unit{Type: "user", ID: buyer}, Treatment: buyer, At: exposed}}
 		_, err = store.ImportAssignments(ctx, experiment.AssignmentImport{Experiment: "e", UnitType: "user", Exposed: true, Rows: rows})
-		b.must(err)
+		testkit.NoError(b.t, err)
 	}
 	reporters := map[string]*report.Reporter{"postgresql": b.node.Reporter, "duckdb": apitest.Serve(t, b.pool, apitest.WithEngine(t)).Reporter}
 	sink := b.startSink()
@@ -470,7 +471,7 @@ func TestOrders_reportsAndSinksShowCorrections(t *testing.T) {
 		loaders[step%2](lines...)
 		for engine, reporter := range reporters {
 			r, err := reporter.ReportWith(ctx, "e", report.Settings{Afresh: true})
-			b.must(err)
+			testkit.NoError(b.t, err)
 			if r.Engine != engine {
 				t.Fatalf("step %d: the report comes from %q, want %s", step, r.Engine, engine)
 			}

@@ -6,6 +6,8 @@ import (
 	"os"
 	"strings"
 	"testing"
+
+	"github.com/xpd-platform/xpd/internal/testkit"
 )
 
 const selectNumbers = `SELECT n FROM feeds.t ORDER BY n`
@@ -71,10 +73,10 @@ func TestSnapshot_withBlankFiles(t *testing.T) {
 			b.writeFile("a.csv", "n 1")
 			b.writeFile("b.csv", "n 2")
 			b.runFeed()
-			b.must(os.WriteFile(b.dir+"/b.csv", blank, 0o600))
+			testkit.NoError(b.t, os.WriteFile(b.dir+"/b.csv", blank, 0o600))
 			b.expectContains(findWarning(b.runFeed()), "")
 			b.expectQuery(selectNumbers, "1")
-			b.must(os.WriteFile(b.dir+"/a.csv", blank, 0o600))
+			testkit.NoError(b.t, os.WriteFile(b.dir+"/a.csv", blank, 0o600))
 			b.expectContains(findWarning(b.runFeed()), "the source has no file with content")
 			b.expectQuery(selectNumbers, "1")
 			b.writeFile("c.csv", "n 3")

@@ -10,6 +10,7 @@ import (
 
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/feed"
+	"github.com/xpd-platform/xpd/internal/testkit"
 )
 
 func TestMarker_mustNotBeOlderThanItsFile(t *testing.T) {
@@ -20,14 +21,14 @@ func TestMarker_mustNotBeOlderThanItsFile(t *testing.T) {
 	old := time.Now().Add(-48 * time.Hour)
 	b.writeFile("a.csv", "n 1")
 	b.writeFile("a.done", "")
-	b.must(os.Chtimes(b.dir+"/a.csv", old, old))
-	b.must(os.Chtimes(b.dir+"/a.done", old, old))
+	testkit.NoError(b.t, os.Chtimes(b.dir+"/a.csv", old, old))
+	testkit.NoError(b.t, os.Chtimes(b.dir+"/a.done", old, old))
 	b.runFeed()
 	b.remove("a.done") // A loaded file no longer needs its marker.
 	b.expectContains(findWarning(b.runFeed()), "")
 
 	b.writeFile("a.done", "")
-	b.must(os.Chtimes(b.dir+"/a.done", old, old))
+	testkit.NoError(b.t, os.Chtimes(b.dir+"/a.done", old, old))
 	b.writeFile("a.csv", "n 2") // This simulates an upload that has stalled in the middle of the number 25.
 	b.expectContains(findWarning(b.runFeed()), "the marker .done is missing or older than the file for 1 file, such as a.csv")
 	b.expectQuery(`SELECT n FROM feeds.t`, "1")
@@ -45,12 +46,12 @@ func TestFile_replacedWithTheSameSizeAndTime(t *testing.T) {
 	old := time.Now().Add(-48 * time.Hour)
 	for _, n := range []string{"1", "2"} {
 		b.writeFile("a.csv", "n "+n)
-		b.must(os.Chtimes(b.dir+"/a.csv", old, old))
+		testkit.NoError(b.t, os.Chtimes(b.dir+"/a.csv", old, old))
 		b.runFeed()
 		b.expectQuery(`SELECT n FROM feeds.t`, n)
 	}
 	for _, mode := range []os.FileMode{0o200, 0o600} {
-		b.must(os.Chmod(b.dir+"/a.csv", mode))
+		testkit.NoError(b.t, os.Chmod(b.dir+"/a.csv", mode))
 		if run := b.runFeed().LastRun; run.Files != 0 || run.Error != "" {
 			t.Errorf("the run after chmod %o: %+v", mode, run)
 		}
@@ -110,14 +111,14 @@ func TestApply_refusesAForbiddenDirectory(t *testing.T) {
 	t.Parallel()
 	b := newFixture(t)
 	private := t.TempDir()
-	b.must(os.Symlink(private, b.dir+"/link"))
+	testkit.NoError(b.t, os.Symlink(private, b.dir+"/link"))
 	b.Forbidden = func() []string { return []string{private} }
 	for address, want := range map[string]string{
 		"/etc/*.csv": "feeds may not read from /etc", private + "/new/a.csv": "feeds may not read from " + private, b.dir + "/link/new": "feeds may not read from " + private,
 		b.dir + "/.hidden": "feeds may not read hidden", b.dir + "/not/there/yet/*.csv": "<nil>",
 	} {
 		f, err := feed.Parse("name: f\nschedule: manual\nfrom: " + address + "\n" + numbers)
-		b.must(err)
+		testkit.NoError(b.t, err)
 		b.expectContains(fmt.Sprint(b.Apply(t.Context(), f)), want)
 	}
 }

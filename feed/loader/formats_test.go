@@ -12,6 +12,7 @@ import (
 
 	"github.com/xpd-platform/xpd/feed"
 	"github.com/xpd-platform/xpd/internal/tabletest"
+	"github.com/xpd-platform/xpd/internal/testkit"
 )
 
 // Random typed rows give the same table in every format and layout, with either decimal mark.
@@ -26,7 +27,7 @@ func TestLoad_everyFormatGivesTheSameTable(t *testing.T) {
 			dir := t.TempDir()
 			for _, f := range files {
 				if f.Rows == path {
-					b.must(os.WriteFile(filepath.Join(dir, mark[0]+"-"+f.Name), f.Data, 0o600))
+					testkit.NoError(b.t, os.WriteFile(filepath.Join(dir, mark[0]+"-"+f.Name), f.Data, 0o600))
 				}
 			}
 			f, err := feed.Parse(fmt.Sprintf(`
@@ -37,8 +38,8 @@ columns: {city: customer.city}
 to: {table: {name: %s, columns: {id: integer, name: text, kg: number, price: number, active: bool, at: time, city: text}}}
 schedule: manual
 max_rejects: 0%%`, dir, mark[0], path, mark[0]))
-			b.must(err)
-			b.must(b.Apply(t.Context(), f))
+			testkit.NoError(b.t, err)
+			testkit.NoError(b.t, b.Apply(t.Context(), f))
 			if last := b.runFeed().LastRun; last == nil || last.Error != "" {
 				t.Fatalf("the run with the %s and the rows %q: %+v", mark[0], path, last)
 			}
@@ -47,9 +48,9 @@ max_rejects: 0%%`, dir, mark[0], path, mark[0]))
 			result, err := b.pool.Query(t.Context(), `
 				SELECT id, name, (kg * 1000)::bigint, (price * 1000)::bigint, active, at, city FROM feeds.`+mark[0]+`
 				WHERE _file = $1 AND scale(coalesce(kg, 0)) <= 4 ORDER BY _line`, mark[0]+"-"+f.Name)
-			b.must(err)
+			testkit.NoError(b.t, err)
 			got, err := pgx.CollectRows(result, pgx.RowToStructByPos[tabletest.Row])
-			b.must(err)
+			testkit.NoError(b.t, err)
 			if diff := cmp.Diff(rows, got); diff != "" {
 				t.Errorf("%s with the %s (-written +loaded):\n%.1500s", f.Name, mark[0], strings.TrimSpace(diff))
 			}

@@ -3,6 +3,8 @@ package loader_test
 import (
 	"strings"
 	"testing"
+
+	"github.com/xpd-platform/xpd/internal/testkit"
 )
 
 // An earlier version numbers the parts of a file with large lines differently, so its progress must not be used.
@@ -15,9 +17,9 @@ func TestLoad_restartsALoadOfLargeLinesFromAnEarlierVersion(t *testing.T) {
 	b.runFeed()
 	for suffix, want := range map[string]string{" 2": "1 2 3", " 2 2": "1 2 3", " 2 3": "3"} {
 		_, err := b.pool.Exec(t.Context(), `DELETE FROM feeds.t`)
-		b.must(err)
+		testkit.NoError(b.t, err)
 		_, err = b.pool.Exec(t.Context(), `UPDATE feed_file SET state = 'loading', parts = 1, reading = split_part(reading, ' ', 1) || $1`, suffix)
-		b.must(err)
+		testkit.NoError(b.t, err)
 		b.runFeed()
 		b.expectQuery(`SELECT n FROM feeds.t ORDER BY n`, want)
 	}
@@ -34,7 +36,7 @@ func TestRejects_largeRowsAreBoundedInMemory(t *testing.T) {
 	_, err := b.pool.Exec(t.Context(), `
 		INSERT INTO feed_reject (feed, file, modified, sum, line, reason, raw, names, cells, order_id, at)
 		SELECT feed, file, modified, sum, line + i, reason, raw, names, ARRAY[repeat('x', 3 << 20)], order_id, at FROM feed_reject, generate_series(1, 22) i`)
-	b.must(err)
+	testkit.NoError(b.t, err)
 	page, err := b.Rejects(t.Context(), "f", 0)
 	if err != nil || len(page) != 4 {
 		t.Errorf("the first page has %d rows, %v; want the small row and three large rows", len(page), err)

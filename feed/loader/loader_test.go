@@ -12,6 +12,7 @@ import (
 
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/report/content"
 )
 
@@ -34,14 +35,14 @@ func TestParts_onceAcrossDeathsAndRivals(t *testing.T) {
 		CREATE TABLE tried (n int);
 		CREATE FUNCTION note() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN INSERT INTO tried VALUES (NEW.n); RETURN NEW; END $$;
 		CREATE TRIGGER note BEFORE INSERT ON feeds.t FOR EACH ROW EXECUTE FUNCTION note()`)
-	b.must(err)
+	testkit.NoError(b.t, err)
 	lines := "n"
 	for i := range 60 {
 		lines += fmt.Sprint(" ", i+1)
 	}
 	b.writeFile("b.csv", lines+" x")
 	b.writeFile("c.csv", "n 61")
-	b.must(b.Run(t.Context(), "f", client.FeedRange{}))
+	testkit.NoError(b.t, b.Run(t.Context(), "f", client.FeedRange{}))
 	for _, rows := range []int64{2, 14} {
 		b.awaitFeed("some parts", func(f client.Feed) bool { return f.Running != nil && f.Running.Rows >= rows || f.Answered >= f.Asked })
 		kill()
@@ -66,7 +67,7 @@ func TestFiles_touchedChangedAndReloaded(t *testing.T) {
 	b.writeFile("a.csv", "n 1 2 3")
 	b.writeFile("b.csv", "n 4")
 	b.runFeed()
-	b.must(os.Chtimes(b.dir+"/a.csv", old, old))
+	testkit.NoError(b.t, os.Chtimes(b.dir+"/a.csv", old, old))
 	b.runFeed()
 	b.expectQuery(`SELECT n FROM feeds.seen`, "4")
 	b.writeFile("b.csv", "n 5 6")
@@ -74,7 +75,7 @@ func TestFiles_touchedChangedAndReloaded(t *testing.T) {
 	b.applyFeed("columns: {m: int(n) * 10}\nto: {table: {name: t, columns: {n: integer, m: integer}}}")
 	b.awaitRuns(b.Run(t.Context(), "f", client.FeedRange{From: old.Add(-time.Hour), To: old.Add(time.Hour)}))
 	b.expectQuery(`SELECT n, m FROM feeds.t ORDER BY n`, "1,10 2,20 3,30 5, 6,")
-	b.must(os.Truncate(b.dir+"/b.csv", 0))
+	testkit.NoError(b.t, os.Truncate(b.dir+"/b.csv", 0))
 	b.runFeed()
 	b.expectQuery(`SELECT count(*) FROM feeds.t`, "5")
 	b.applyFeed("to: {table: {name: t, columns: {n: text}}}")
@@ -89,7 +90,7 @@ func TestFile_waitsWhileItIsWritten(t *testing.T) {
 	b.applyFeed(numbers + "from: {address: " + b.dir + ", settle: 1h}")
 	b.writeFile("a.csv", "n 1")
 	ahead := time.Now().Add(24 * time.Hour) // The source's clock is ahead.
-	b.must(os.Chtimes(b.dir+"/a.csv", ahead, ahead))
+	testkit.NoError(b.t, os.Chtimes(b.dir+"/a.csv", ahead, ahead))
 	if run := b.runFeed().LastRun; run.Waiting != 1 || run.Lines != 0 {
 		t.Errorf("the first run: %+v", run)
 	}
@@ -119,7 +120,7 @@ func TestRejects_stopTheFeedAndCanBeRetried(t *testing.T) {
 	b.writeFile("a.csv", "o,u,at,sum 1,ann,2026-01-01,5 1,ann,2026-01-01,two 2,ben,2026-01-01,1 3,cem,2026-01-01,7 4,1.0,2026-01-01,9")
 	b.runFeed()
 	rejects, err := b.Rejects(t.Context(), "f", 0)
-	b.must(err)
+	testkit.NoError(b.t, err)
 	rejects[1].Cells[3] = "2"
 	_, err = b.GiveBack(t.Context(), "f", rejects[1:])
 	b.awaitRuns(err)
@@ -197,17 +198,17 @@ func TestHTTP_windowsRetriesAndLateness(t *testing.T) {
 func (b *fixture) startExperiment(rule string) *client.Client {
 	ctx, store := b.t.Context(), b.node.Store
 	_, err := store.CreateLayer(ctx, experiment.Layer{Key: "l", UnitType: "user"})
-	b.must(err)
+	testkit.NoError(b.t, err)
 	e, err := store.CreateExperiment(ctx, experiment.Definition{
 		Key: "e", Layer: "l", Eligible: rule, Slots: []experiment.SlotRange{{From: 0, To: experiment.SlotCount}},
 		Treatments: []experiment.Treatment{{Key: "a", Control: true, Weight: 1}, {Key: "b", Weight: 1}},
 		Metrics:    []experiment.Metric{{Key: "m", Kind: "conversion", Event: "click"}},
 	})
-	b.must(err)
+	testkit.NoError(b.t, err)
 	_, err = store.MoveExperiment(ctx, "e", experiment.StateRunning, e.Version)
-	b.must(err)
+	testkit.NoError(b.t, err)
 	c, err := client.New([]string{b.node.URL}, nil)
-	b.must(err)
+	testkit.NoError(b.t, err)
 	return c
 }
 
@@ -233,7 +234,7 @@ func TestAttributes(t *testing.T) {
 	reason := func(id string, attributes map[string]any) string {
 		t.Helper()
 		a, err := b.node.Store.Decide(ctx, experiment.Question{Unit: experiment.Unit{Type: "user", ID: id}, Attributes: attributes})
-		b.must(err)
+		testkit.NoError(b.t, err)
 		return string(a.Decisions[0].Reason)
 	}
 	abroad, home := map[string]any{"country": "FR"}, map[string]any{"country": "DE"}
@@ -250,20 +251,20 @@ func TestAttributes(t *testing.T) {
 	b.expectContains(reason("dan", abroad), "rule_failed")
 
 	tx, err := b.pool.Begin(ctx)
-	b.must(err)
+	testkit.NoError(b.t, err)
 	_, err = tx.Exec(ctx, `LOCK unit_attribute`) // A decision that read the imported attributes would now block.
-	b.must(err)
+	testkit.NoError(b.t, err)
 	b.expectContains(reason("ben", home)+reason("eva", home), "assignedassigned")
-	b.must(tx.Rollback(ctx))
+	testkit.NoError(b.t, tx.Rollback(ctx))
 
 	for _, id := range []string{"ann", "ben", "eva"} {
 		_, err := c.Expose(ctx, client.Unit{Type: "user", ID: id}, time.Now(), "e")
-		b.must(err)
+		testkit.NoError(b.t, err)
 	}
 	b.writeFile("c.csv", "u,plan,orders ben,gold,9") // The treatment may have caused this change, so the breakdown must use the earlier value.
 	b.runFeed()
 	report, err := c.ReportWith(ctx, "e", content.Settings{By: "plan"})
-	b.must(err)
+	testkit.NoError(b.t, err)
 	units := map[string]int64{}
 	for _, s := range report.Segments {
 		units[s.Segment] = s.Treatments[0].Exposed + s.Treatments[1].Exposed
@@ -274,6 +275,6 @@ func TestAttributes(t *testing.T) {
 	h, err := b.node.Store.UnitHistory(ctx, ann)
 	b.expectContains(fmt.Sprint(h.Attributes, err), "map[orders:{3} plan:{gold}] <nil>")
 	_, err = b.node.Store.ForgetUnit(ctx, ann)
-	b.must(err)
+	testkit.NoError(b.t, err)
 	b.expectQuery(`SELECT count(DISTINCT unit_key) FROM unit_attribute`, "3")
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/internal/testkit"
 )
 
 func TestOrders_correctedBackAndRefunded(t *testing.T) {
@@ -54,7 +55,7 @@ func TestFile_renamedOrShortened(t *testing.T) {
 	b.applyFeed(numbers)
 	b.writeFile("a.csv", "n 1 2 3 4 5")
 	b.runFeed()
-	b.must(os.Rename(b.dir+"/a.csv", b.dir+"/b.csv"))
+	testkit.NoError(b.t, os.Rename(b.dir+"/a.csv", b.dir+"/b.csv"))
 	b.runFeed()
 	b.expectQuery(`SELECT _file, count(*) FROM feeds.t GROUP BY 1`, "b.csv,5")
 	b.writeFile("b.csv", "n 1 x 6")

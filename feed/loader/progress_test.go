@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/internal/testkit"
 )
 
 func TestHTTP_showsPageProgressAndLoadsNothingOfAShortResponse(t *testing.T) {
@@ -29,7 +30,7 @@ func TestHTTP_showsPageProgressAndLoadsNothingOfAShortResponse(t *testing.T) {
 	b := newFixture(t)
 	b.startRunner()
 	b.applyFeed("to: {table: {name: t, columns: {n: integer}}}\nretries: 0\nfrom: " + server.URL + "?{{page}}")
-	b.must(b.Run(t.Context(), "f", client.FeedRange{}))
+	testkit.NoError(b.t, b.Run(t.Context(), "f", client.FeedRange{}))
 	b.awaitFeed("the first page", func(f client.Feed) bool {
 		return strings.Contains(strings.Join(f.Remarks(), "\n"), "pages fetched: 1, rows fetched: 2")
 	})

@@ -13,6 +13,7 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/feed/source"
 	"github.com/xpd-platform/xpd/internal/pgtest"
+	"github.com/xpd-platform/xpd/internal/testkit"
 )
 
 // trustedDatabase is a PostgreSQL source that needs no password. Its sessions have unusual settings, which must have no effect.
@@ -52,7 +53,7 @@ func newShop(t *testing.T) *fixture {
 func (b *fixture) changeShop(sql string) {
 	b.t.Helper()
 	_, err := b.shop.Exec(b.t.Context(), sql)
-	b.must(err)
+	testkit.NoError(b.t, err)
 }
 
 // applyQuery applies a feed with the query sql. settings has further fields of from, and rest has the other sections.
@@ -103,12 +104,12 @@ func TestQuery_overlapCatchesLateCommits(t *testing.T) {
 	b.startRunner()
 	b.applyQuery("SELECT * FROM orders", "cursor: updated", toIDs)
 	late, err := b.shop.Begin(t.Context())
-	b.must(err)
+	testkit.NoError(b.t, err)
 	_, err = late.Exec(t.Context(), `INSERT INTO orders (id, updated) VALUES (1, '2026-01-01 11:50Z'), (2, '2026-01-01 11:49:59.999999Z')`)
-	b.must(err)
+	testkit.NoError(b.t, err)
 	b.changeShop(`INSERT INTO orders (id, updated) VALUES (3, '-infinity'), (4, '2026-01-01 12:00Z'), (5, now() + interval '1 day'), (6, 'infinity')`)
 	b.expectContains(b.expectRun(2).LastRun.Warning, "updated in the future")
-	b.must(late.Commit(t.Context()))
+	testkit.NoError(b.t, late.Commit(t.Context()))
 	b.expectRun(1)
 	b.expectQuery(`SELECT id FROM feeds.t ORDER BY id`, "1 3 4")
 
@@ -158,7 +159,7 @@ func TestQuery_overlapRepeatsNoRejectsAndNoErasedUsers(t *testing.T) {
 	b.changeShop(`INSERT INTO orders (id, buyer) VALUES (1, 'eva'), (2, NULL)`)
 	b.expectRun(2)
 	_, err := b.node.Store.ForgetUnit(t.Context(), experiment.Unit{Type: "user", ID: "eva"})
-	b.must(err)
+	testkit.NoError(b.t, err)
 	b.changeShop(`INSERT INTO orders (id) VALUES (3)`)
 	b.expectRun(1)
 	b.expectQuery(`SELECT count(*) FROM unit WHERE id = 'eva'`, "0")
@@ -200,7 +201,7 @@ func TestQuery_interruptedAndConcurrentRunsStoreEachRowOnce(t *testing.T) {
 	b := newShop(t)
 	b.applyQuery("SELECT * FROM orders", "cursor: updated, overlap: 0s", toPurchases)
 	b.changeShop(`INSERT INTO orders (id, updated) SELECT n, '2026-01-01Z'::timestamptz + least(n / 3, 10) * interval '1s' FROM generate_series(1, 120) n`)
-	b.must(b.Run(t.Context(), "f", client.FeedRange{}))
+	testkit.NoError(b.t, b.Run(t.Context(), "f", client.FeedRange{}))
 	for _, lines := range []int64{10, 40, 70} {
 		_, stop := b.startRunner()
 		b.awaitFeed("progress", func(f client.Feed) bool { return f.Running != nil && f.Running.Lines >= lines || f.LastRun != nil })
@@ -235,7 +236,7 @@ func TestQuery_changedDefinition(t *testing.T) {
 	b.expectRun(0)
 	b.applyQuery("SELECT * FROM orders", "cursor: updated, start: 2026-01-01 12:00", toIDs)
 	b.expectRun(2)
-	b.must(b.Remove(t.Context(), "f"))
+	testkit.NoError(b.t, b.Remove(t.Context(), "f"))
 	b.expectQuery(`SELECT (SELECT count(*) FROM feed_cursor), count(*) FROM feed_seen_row`, "0,0")
 }
 
@@ -274,9 +275,9 @@ func TestQuery_convertsValuesExactly(t *testing.T) {
 	for i, v := range values {
 		var got string
 		var same bool
-		b.must(b.pool.QueryRow(t.Context(), fmt.Sprintf(`SELECT coalesce(c%d::text, 'NULL') FROM feeds.t`, i)).Scan(&got))
+		testkit.NoError(b.t, b.pool.QueryRow(t.Context(), fmt.Sprintf(`SELECT coalesce(c%d::text, 'NULL') FROM feeds.t`, i)).Scan(&got))
 		if same = got == v.want; v.kind == "time" {
-			b.must(b.pool.QueryRow(t.Context(), `SELECT $1::text::timestamptz = $2::text::timestamptz`, got, v.want).Scan(&same))
+			testkit.NoError(b.t, b.pool.QueryRow(t.Context(), `SELECT $1::text::timestamptz = $2::text::timestamptz`, got, v.want).Scan(&same))
 		}
 		if !same {
 			t.Errorf("%s: got %s, want %s", v.sql, got, v.want)

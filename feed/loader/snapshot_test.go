@@ -10,6 +10,7 @@ import (
 
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/feed"
+	"github.com/xpd-platform/xpd/internal/testkit"
 )
 
 const snapshot = "to: {table: {name: t, columns: {n: integer}, snapshot: true}}\n"
@@ -17,7 +18,7 @@ const snapshot = "to: {table: {name: t, columns: {n: integer}, snapshot: true}}\
 func (b *fixture) remove(names ...string) {
 	b.t.Helper()
 	for _, name := range names {
-		b.must(os.Remove(filepath.Join(b.dir, name)))
+		testkit.NoError(b.t, os.Remove(filepath.Join(b.dir, name)))
 	}
 }
 
@@ -38,7 +39,7 @@ func TestMissingFiles_warnUntilTheFeedDecides(t *testing.T) {
 	b.applyFeed(numbers)
 	b.writeFile("part-a.csv", "n 1 2")
 	b.expectContains(findWarning(b.runFeed()), "")
-	b.must(os.Rename(b.dir+"/part-a.csv", b.dir+"/part-b.csv"))
+	testkit.NoError(b.t, os.Rename(b.dir+"/part-a.csv", b.dir+"/part-b.csv"))
 	b.expectContains(findWarning(b.runFeed()), "")
 	b.remove("part-b.csv")
 	b.writeFile("part-c.csv", "n 2 1")
@@ -68,7 +69,7 @@ func TestSnapshot_replacesTheTableAtOnce(t *testing.T) {
 	b.remove("a.csv")
 	b.writeFile("b.csv", "n"+strings.Repeat(" 7", 20))
 	b.writeFile("c.csv", "wrong 8")
-	b.must(b.Run(t.Context(), "f", client.FeedRange{}))
+	testkit.NoError(b.t, b.Run(t.Context(), "f", client.FeedRange{}))
 	b.awaitFeed("some parts", func(f client.Feed) bool { return f.Running != nil && f.Running.Rows > 0 || f.Answered >= f.Asked })
 	kill()
 	b.startRunner()
@@ -84,11 +85,11 @@ func TestSnapshot_replacesTheTableAtOnce(t *testing.T) {
 	b.runFeed()
 	b.runFeed()
 	b.expectQuery(`SELECT n FROM feeds.seen`, "2 21 1")
-	b.must(os.Rename(b.dir+"/c.csv", b.dir+"/d.csv"))
+	testkit.NoError(b.t, os.Rename(b.dir+"/c.csv", b.dir+"/d.csv"))
 	b.runFeed()
 	b.expectQuery(`SELECT _file, n FROM feeds.t`, "d.csv,8")
 
-	b.must(b.Remove(t.Context(), "f"))
+	testkit.NoError(b.t, b.Remove(t.Context(), "f"))
 	b.expectQuery(`SELECT tablename FROM pg_tables WHERE schemaname = 'feeds' ORDER BY tablename COLLATE "C"`, "_after seen t")
 }
 
@@ -108,12 +109,12 @@ func TestSnapshot_waitsForACompleteExport(t *testing.T) {
 	runAndExpect("1 2", "")
 	b.writeFile("c.csv", "n 3")
 	future := time.Now().Add(time.Hour)
-	b.must(os.Chtimes(b.dir+"/c.csv", future, future))
+	testkit.NoError(b.t, os.Chtimes(b.dir+"/c.csv", future, future))
 	b.remove("a.csv")
 	runAndExpect("1 2", "the marker _SUCCESS is missing or older than the file for 1 file, such as c.csv")
 	b.remove("b.csv", "c.csv", "_SUCCESS")
 	runAndExpect("1 2", "the source has no file with content")
-	b.must(os.WriteFile(b.dir+"/d.csv", nil, 0o600))
+	testkit.NoError(b.t, os.WriteFile(b.dir+"/d.csv", nil, 0o600))
 	b.writeFile("_SUCCESS", "")
 	runAndExpect("1 2", "the source has no file with content")
 	b.writeFile("d.csv", "n")
@@ -135,7 +136,7 @@ func TestSnapshot_withKey(t *testing.T) {
 	b.runFeed()
 	b.expectQuery(rows, "ann,2 cem,")
 	rejects, err := b.Rejects(t.Context(), "f", 0)
-	b.must(err)
+	testkit.NoError(b.t, err)
 	rejects[0].Cells[1] = "4"
 	_, err = b.GiveBack(t.Context(), "f", rejects)
 	b.awaitRuns(err)

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/xpd-platform/xpd/feed"
+	"github.com/xpd-platform/xpd/internal/testkit"
 )
 
 func TestOptionalColumn_keepsTheStoredValue(t *testing.T) {
@@ -40,11 +41,11 @@ func TestOptionalColumn_keepsTheStoredValue(t *testing.T) {
 
 			// The export of the two rejected rows has a column tier, which the first row never had.
 			rejects, err := b.Rejects(t.Context(), "f", 0)
-			b.must(err)
+			testkit.NoError(b.t, err)
 			var export bytes.Buffer
-			b.must(feed.WriteRejects(&export, rejects))
+			testkit.NoError(b.t, feed.WriteRejects(&export, rejects))
 			edited, err := feed.ReadRejects(&export)
-			b.must(err)
+			testkit.NoError(b.t, err)
 			edited[0].Cells[0], edited[1].Cells[2] = "ann", "6"
 			_, err = b.GiveBack(t.Context(), "f", edited)
 			b.awaitRuns(err)

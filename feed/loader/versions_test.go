@@ -11,6 +11,7 @@ import (
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/client/csvimport"
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/report/content"
 )
 
@@ -25,7 +26,7 @@ func newVersionLoaders() map[string]func(*fixture, *client.Client) orderLoader {
 			ChangedAtColumn: "changed", PropertyColumns: []string{"device"},
 		}
 		return func(lines ...string) (remarks string) {
-			b.must(os.WriteFile(path, []byte(versionsHeader+"\n"+strings.Join(lines, "\n")), 0o600))
+			testkit.NoError(b.t, os.WriteFile(path, []byte(versionsHeader+"\n"+strings.Join(lines, "\n")), 0o600))
 			o := csvimport.Options{File: path, Rejects: path + ".rejects", Remark: func(text string) { remarks += text + "; " }}
 			result, err := csvimport.ImportEvents(b.t.Context(), to, o, how)
 			if err != nil || result.Rejected > 0 || result.Inserted+result.Present != result.Lines {
@@ -58,14 +59,14 @@ func newVersionLoaders() map[string]func(*fixture, *client.Client) orderLoader {
 func (b *fixture) startSalesExperiment(exposedAt time.Time) *client.Client {
 	ctx, c := b.t.Context(), b.startExperiment("")
 	e, err := b.node.Store.Experiment(ctx, "e")
-	b.must(err)
+	testkit.NoError(b.t, err)
 	e.Metrics = append(e.Metrics, experiment.Metric{Key: "sales", Kind: experiment.MetricSales, Event: "purchase", Observed: true})
 	_, err = b.node.Store.ReviseExperiment(ctx, e.Definition, 0)
-	b.must(err)
+	testkit.NoError(b.t, err)
 	_, err = c.ImportAssignments(ctx, client.AssignmentImport{Experiment: "e", UnitType: "user", Exposed: true, Rows: []client.ImportedAssignment{
 		{Unit: "ann", Treatment: "a", AssignedAt: exposedAt}, {Unit: "ben", Treatment: "b", AssignedAt: exposedAt},
 	}})
-	b.must(err)
+	testkit.NoError(b.t, err)
 	return c
 }
 
@@ -77,7 +78,7 @@ func TestChangedAt_selectsTheVersionAtTheStop(t *testing.T) {
 			b := newFixture(t)
 			c := b.startSalesExperiment(time.Now().Add(-10 * time.Hour))
 			e, err := b.node.Store.MoveExperiment(t.Context(), "e", experiment.StateStopped, 0)
-			b.must(err)
+			testkit.NoError(b.t, err)
 			at := func(d time.Duration) string { return e.Run.StoppedAt.Add(d).Format(time.RFC3339Nano) }
 			times := strings.NewReplacer("PLACED", at(-5*time.Hour), "BEFORE", at(-time.Hour), "JUST_BEFORE", at(-time.Minute), "AFTER", at(time.Minute))
 			load := newLoader(b, c)
@@ -105,7 +106,7 @@ func TestChangedAt_selectsTheVersionAtTheStop(t *testing.T) {
 // readSales returns the sales of the control and of the treatment.
 func (b *fixture) readSales(c *client.Client, afterStop time.Duration) string {
 	r, err := c.ReportWith(b.t.Context(), "e", content.Settings{AfterStop: afterStop})
-	b.must(err)
+	testkit.NoError(b.t, err)
 	results := r.Metrics[1].Results
 	return fmt.Sprint(results[0].Value.Value, results[1].Value.Value)
 }

@@ -16,6 +16,7 @@ import (
 
 	"github.com/xpd-platform/xpd/docs"
 	"github.com/xpd-platform/xpd/internal/manual"
+	"github.com/xpd-platform/xpd/internal/testkit"
 )
 
 func openBrowser(t *testing.T) context.Context {
@@ -39,11 +40,11 @@ func TestSite_inChromium(t *testing.T) {
 	t.Parallel()
 	tab := openBrowser(t)
 	home, err := manual.New(docs.Files).Write(t.TempDir())
-	check(t, err)
+	testkit.NoError(t, err)
 	root := "file://" + filepath.Dir(home) + "/"
 	evaluate := func(script string) string {
 		result, err := chromedp.Run(tab, chromedp.Evaluate[string](script))
-		check(t, err)
+		testkit.NoError(t, err)
 		return result
 	}
 	search := func(query string) []string {
@@ -56,7 +57,7 @@ func TestSite_inChromium(t *testing.T) {
 	}
 
 	const markup = `<img src=x> & "zzzz"`
-	check(t, chromedp.Do(tab, chromedp.EmulateViewport(400, 800), chromedp.Navigate(root+"search.html?q="+url.QueryEscape(markup))))
+	testkit.NoError(t, chromedp.Do(tab, chromedp.EmulateViewport(400, 800), chromedp.Navigate(root+"search.html?q="+url.QueryEscape(markup))))
 	if status := evaluate(`document.getElementById("search-status").textContent`); !strings.Contains(status, markup) {
 		t.Errorf("the status %q does not show the query as text", status)
 	}
@@ -97,7 +98,7 @@ func TestSite_inChromium(t *testing.T) {
 	checkQuestions(t, search)
 
 	for _, page := range []string{"index.html", "quickstart.html", "experiments/console.html", "reference/pgctl-cli.html", "reference/benchmarks.html"} {
-		check(t, chromedp.Do(tab, chromedp.Navigate(root+page)))
+		testkit.NoError(t, chromedp.Do(tab, chromedp.Navigate(root+page)))
 		if got := evaluate(`[document.documentElement.scrollWidth <= 400, document.querySelector("details").open].join()`); got != "true,false" {
 			t.Errorf("%s on a phone: the page fits and the contents are open: %s, want true,false", page, got)
 		}
@@ -112,7 +113,7 @@ func checkQuestions(t *testing.T, search func(query string) []string) {
 	t.Helper()
 	const wantPercent = 85
 	text, err := os.ReadFile("testdata/questions.txt")
-	check(t, err)
+	testkit.NoError(t, err)
 	var asked, answered int
 	for line := range strings.Lines(string(text)) {
 		question, answers, isQuestion := strings.Cut(line, " | ")

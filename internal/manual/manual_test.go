@@ -16,14 +16,8 @@ import (
 
 	"github.com/xpd-platform/xpd/docs"
 	"github.com/xpd-platform/xpd/internal/manual"
+	"github.com/xpd-platform/xpd/internal/testkit"
 )
-
-func check(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
 
 func get(site http.Handler, address string) *httptest.ResponseRecorder {
 	w := httptest.NewRecorder()
@@ -36,8 +30,8 @@ func TestSite_isComplete(t *testing.T) {
 	t.Parallel()
 	site, dir, files := manual.New(docs.Files), t.TempDir(), map[string]string{}
 	_, err := site.Write(dir)
-	check(t, err)
-	check(t, fs.WalkDir(os.DirFS(dir), ".", func(name string, entry fs.DirEntry, err error) error {
+	testkit.NoError(t, err)
+	testkit.NoError(t, fs.WalkDir(os.DirFS(dir), ".", func(name string, entry fs.DirEntry, err error) error {
 		if err != nil || entry.IsDir() {
 			return err
 		}
@@ -49,7 +43,7 @@ func TestSite_isComplete(t *testing.T) {
 	}))
 	checkLink := func(from, address string) {
 		target, err := url.Parse(html.UnescapeString(address))
-		check(t, err)
+		testkit.NoError(t, err)
 		file := from
 		if target.Path != "" {
 			file = path.Join(path.Dir(from), target.Path)
@@ -69,9 +63,9 @@ func TestSite_isComplete(t *testing.T) {
 
 	// Messages and the console name Markdown files and the codes of findings.
 	codes, err := fs.ReadFile(docs.Files, "reference/doctor-codes.md")
-	check(t, err)
+	testkit.NoError(t, err)
 	names := regexp.MustCompile(`XPD-D\d+`).FindAllString(string(codes), -1)
-	check(t, fs.WalkDir(os.DirFS("../../docs"), ".", func(name string, _ fs.DirEntry, err error) error {
+	testkit.NoError(t, fs.WalkDir(os.DirFS("../../docs"), ".", func(name string, _ fs.DirEntry, err error) error {
 		if path.Ext(name) == ".md" {
 			names = append(names, name)
 		}
@@ -141,10 +135,10 @@ func TestSite_compressesTheSearchIndex(t *testing.T) {
 	server := httptest.NewServer(site)
 	defer server.Close()
 	resp, err := server.Client().Get(server.URL + "/search-index.js")
-	check(t, err)
+	testkit.NoError(t, err)
 	defer resp.Body.Close()
 	index, err := io.ReadAll(resp.Body)
-	check(t, err)
+	testkit.NoError(t, err)
 	if want := get(site, "/search-index.js").Body.String(); !resp.Uncompressed || string(index) != want {
 		t.Errorf("got %q (compressed: %t), want the compressed form of %q", index, resp.Uncompressed, want)
 	}

@@ -20,6 +20,7 @@ import (
 
 	"github.com/xpd-platform/xpd/failover/lease"
 	"github.com/xpd-platform/xpd/internal/pgtest"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/pgcluster/fence"
 )
 
@@ -130,22 +131,6 @@ func startPostgres(t *testing.T) (c *pgtest.Cluster, data string) {
 	return c, data
 }
 
-// eventually polls ok until it returns true, and fails the test after waitTimeout.
-func eventually(t *testing.T, what string, ok func() bool) {
-	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
-	defer cancel()
-	tick := time.NewTicker(10 * time.Millisecond)
-	defer tick.Stop()
-	for !ok() {
-		select {
-		case <-ctx.Done():
-			t.Fatalf("%s: timed out", what)
-		case <-tick.C:
-		}
-	}
-}
-
 // acceptsConnections reports whether a connection to PostgreSQL succeeds.
 func acceptsConnections(ctx context.Context, c *pgtest.Cluster) bool {
 	conn, err := pgx.Connect(ctx, c.DSN(0))
@@ -210,7 +195,7 @@ func TestRun_killsAPostgresThatHangs(t *testing.T) {
 		t.Fatal(err)
 	}
 	h.sendBeat(fence.Beat{Until: lease.Boottime(), Primary: true, Fenced: true, Data: data})
-	eventually(t, "no process of PostgreSQL is left", func() bool {
+	testkit.Await(t, "no process of PostgreSQL is left", func() bool {
 		entries, err := filepath.Glob("/proc/[0-9]*/cwd")
 		for _, e := range entries {
 			if cwd, linkErr := os.Readlink(e); linkErr == nil && cwd == data {
@@ -242,7 +227,7 @@ func TestRetire(t *testing.T) {
 	}
 	h := startHelper(t, pidFile, "")
 	h.sendBeat(fence.Beat{Primary: true, Fenced: true})
-	eventually(t, "the helper holds its file", func() bool {
+	testkit.Await(t, "the helper holds its file", func() bool {
 		text, err := os.ReadFile(pidFile)
 		return err == nil && strings.TrimSpace(string(text)) == strconv.Itoa(h.pid)
 	})
@@ -289,7 +274,7 @@ func TestSupervisor_replacesTheHelper(t *testing.T) {
 	pidFile := filepath.Join(dir, "fence.pid")
 	former := startHelper(t, pidFile, "")
 	former.sendBeat(fence.Beat{Until: lease.Boottime() + time.Hour, Primary: true, Fenced: true, Data: data})
-	eventually(t, "the helper holds its file", func() bool { return readLivePID(pidFile) == former.pid })
+	testkit.Await(t, "the helper holds its file", func() bool { return readLivePID(pidFile) == former.pid })
 
 	log := filepath.Join(dir, "fence.log")
 	s := fence.Supervisor{
@@ -308,14 +293,14 @@ func TestSupervisor_replacesTheHelper(t *testing.T) {
 	done := make(chan error, 1)
 	go func() { done <- s.Run(ctx) }()
 	former.awaitExit()
-	eventually(t, "another holds the file", func() bool { pid := readLivePID(pidFile); return pid > 0 && pid != former.pid })
+	testkit.Await(t, "another holds the file", func() bool { pid := readLivePID(pidFile); return pid > 0 && pid != former.pid })
 
 	// The supervisor restarts a helper that dies.
 	second := readLivePID(pidFile)
 	if err := syscall.Kill(second, syscall.SIGKILL); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "a third holds the file", func() bool { pid := readLivePID(pidFile); return pid > 0 && pid != second })
+	testkit.Await(t, "a third holds the file", func() bool { pid := readLivePID(pidFile); return pid > 0 && pid != second })
 	if !acceptsConnections(t.Context(), c) {
 		t.Error("PostgreSQL was stopped by a helper that was replaced")
 	}
@@ -330,7 +315,7 @@ func TestSupervisor_replacesTheHelper(t *testing.T) {
 		t.Errorf("the helper ended with its xpd: %v", err)
 	}
 	c.Stop(0)
-	eventually(t, "the helper is gone", func() bool { return !isAlive(third) })
+	testkit.Await(t, "the helper is gone", func() bool { return !isAlive(third) })
 	c.Start(0)
 	if t.Failed() {
 		text, _ := os.ReadFile(log)

@@ -101,22 +101,6 @@ func openTarget(epoch uint64, c *pgtest.Cluster, i int) pool.Target {
 	return pool.Target{Node: membersOf(c)[i].ID, Epoch: epoch, Open: true}
 }
 
-// waitFor polls ok until it returns true, and fails the test after waitTimeout.
-func waitFor(t *testing.T, ok func() bool) {
-	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
-	defer cancel()
-	tick := time.NewTicker(5 * time.Millisecond)
-	defer tick.Stop()
-	for !ok() {
-		select {
-		case <-ctx.Done():
-			t.Fatal(ctx.Err())
-		case <-tick.C:
-		}
-	}
-}
-
 func readGauge(reg *prometheus.Registry, name string) (float64, error) {
 	return readMetric(reg, name, "")
 }

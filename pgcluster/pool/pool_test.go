@@ -14,6 +14,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
 	"github.com/xpd-platform/xpd/internal/pgtest"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/pgcluster/pool"
 )
@@ -278,7 +279,7 @@ func TestDo_limitsWaitingCallers(t *testing.T) {
 			}
 		})
 	}
-	waitFor(t, func() bool {
+	testkit.Await(t, "the condition", func() bool {
 		got, err := readGauge(p.reg, "xpd_pool_waiting_callers")
 		return err == nil && got == maxWaiting
 	})
@@ -336,7 +337,7 @@ func TestDo_retriesUntilThePrimaryAcceptsLogins(t *testing.T) {
 	p.Retarget(openTarget(1, c, 0))
 	done := make(chan error, 1)
 	go func() { done <- p.Do(t.Context(), insertRow(1, nil)) }()
-	waitFor(t, func() bool { n, err := countRetries(p.reg, "closed"); return err == nil && n > 0 })
+	testkit.Await(t, "the condition", func() bool { n, err := countRetries(p.reg, "closed"); return err == nil && n > 0 })
 	if _, err := admin.Exec(t.Context(), "ALTER ROLE postgres LOGIN"); err != nil {
 		t.Fatal(err)
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/xpd-platform/xpd/internal/pgtest"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
@@ -31,7 +32,7 @@ func TestDo_leavesAnotherEpochsPrimaryAlone(t *testing.T) {
 			return insertRow(1, nil)(ctx, c)
 		})
 	}()
-	waitFor(t, func() bool { n, err := countRetries(p.reg, "read_only"); return err == nil && n > 2 })
+	testkit.Await(t, "the condition", func() bool { n, err := countRetries(p.reg, "read_only"); return err == nil && n > 2 })
 	if n := ran.Load(); n != 0 {
 		t.Fatalf("the function ran %d times on another epoch's primary", n)
 	}
@@ -75,7 +76,7 @@ func TestDo_asksAPromotedServerForItsTimeline(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				waitFor(t, func() bool { n, err := countRetries(p.reg, "read_only"); return err == nil && n > before+2 })
+				testkit.Await(t, "the condition", func() bool { n, err := countRetries(p.reg, "read_only"); return err == nil && n > before+2 })
 				cancel()
 			}
 			switch err := <-done; {

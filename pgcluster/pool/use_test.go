@@ -9,6 +9,7 @@ import (
 
 	"github.com/xpd-platform/xpd/internal/dbtrace"
 	"github.com/xpd-platform/xpd/internal/pgtest"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/pgcluster/pool"
 )
 
@@ -26,7 +27,7 @@ func TestUse(t *testing.T) {
 				t.Errorf("Do() = %v", err)
 			}
 		})
-		waitFor(t, func() bool { return e.Step() == until })
+		testkit.Await(t, "the condition", func() bool { return e.Step() == until })
 		return e
 	}
 	first := begin("first", dbtrace.StepAwaitPrimary)
@@ -34,7 +35,7 @@ func TestUse(t *testing.T) {
 		begin("first", dbtrace.StepAwaitPrimary)
 	}
 	p.Retarget(openTarget(1, c, 0))
-	waitFor(t, func() bool { return p.Use().InUse == minConns })
+	testkit.Await(t, "the condition", func() bool { return p.Use().InUse == minConns })
 	second := begin("second", dbtrace.StepAwaitConnection)
 	if u := p.Use(); first.Step() != dbtrace.StepDatabase || u.Waiting != 1 || len(u.Holders) != 1 || u.Holders[0].Name != "first" {
 		t.Errorf("step %d, %+v", first.Step(), u)

@@ -22,6 +22,7 @@ import (
 	"github.com/xpd-platform/xpd/experiment/pgstore"
 	"github.com/xpd-platform/xpd/internal/pgtest"
 	"github.com/xpd-platform/xpd/internal/poll"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/migrations"
 	"github.com/xpd-platform/xpd/pipeline"
 )
@@ -107,7 +108,7 @@ func newFixture(tb testing.TB) *fixture {
 		DB: b.DB, Now: time.Now, Logger: quiet, Registry: prometheus.NewRegistry(),
 		ListenConn: func(ctx context.Context) (*pgx.Conn, error) { return pgx.ConnectConfig(ctx, config.ConnConfig) },
 	})
-	b.must(err)
+	testkit.NoError(b.t, err)
 	b.epoch.Store(1)
 	b.runner = New(Options{
 		Store: b.Store, Tick: 20 * time.Millisecond, Logger: quiet, Registry: prometheus.NewRegistry(),
@@ -123,27 +124,20 @@ func newFixture(tb testing.TB) *fixture {
 	b.stopRunner = func() { cancel(); <-stopped }
 	tb.Cleanup(wg.Wait)
 	_, err = b.shop.CreateLayer(tb.Context(), experiment.Layer{Key: "shop", UnitType: "user"})
-	b.must(err)
+	testkit.NoError(b.t, err)
 	d := experiment.Definition{Key: "button", Layer: "shop", Treatments: []experiment.Treatment{{Key: "blue", Control: true, Weight: 1}, {Key: "green", Weight: 1}}}
 	d.Slots = []experiment.SlotRange{{To: experiment.SlotCount}}
 	_, err = b.shop.CreateExperiment(tb.Context(), d)
-	b.must(err)
+	testkit.NoError(b.t, err)
 	_, err = b.shop.MoveExperiment(tb.Context(), "button", experiment.StateRunning, 0)
-	b.must(err)
+	testkit.NoError(b.t, err)
 	return b
-}
-
-func (b *fixture) must(err error) {
-	b.t.Helper()
-	if err != nil {
-		b.t.Fatal(err)
-	}
 }
 
 func (b *fixture) exec(sql string, args ...any) {
 	b.t.Helper()
 	_, err := b.pool.Exec(b.t.Context(), sql, args...)
-	b.must(err)
+	testkit.NoError(b.t, err)
 }
 
 func (b *fixture) sink(name string) *memorySink {
@@ -154,12 +148,12 @@ func (b *fixture) sink(name string) *memorySink {
 func (b *fixture) addSink(name string, change ...func(*pipeline.Sink)) *memorySink {
 	b.t.Helper()
 	s, err := pipeline.Sink{Name: name, To: "https://sink.example/" + name}.Checked()
-	b.must(err)
+	testkit.NoError(b.t, err)
 	s.Every = 0
 	for _, f := range change {
 		f(&s)
 	}
-	b.must(b.Add(b.t.Context(), s, nil, true))
+	testkit.NoError(b.t, b.Add(b.t.Context(), s, nil, true))
 	return b.sink(name)
 }
 
@@ -225,7 +219,7 @@ func flatten(tables map[string]map[string]pipeline.Record) map[string]string {
 func (b *fixture) readTables() (m tableSnapshot, ok bool) {
 	b.t.Helper()
 	ctx := b.t.Context()
-	b.must(b.DB.Read(ctx, func(ctx context.Context, c *pgx.Conn) error {
+	testkit.NoError(b.t, b.DB.Read(ctx, func(ctx context.Context, c *pgx.Conn) error {
 		return At(ctx, c, pgx.ReadOnly, b.DB, func(tx pgx.Tx, place *pipeline.Place) (err error) {
 			if ok = place != nil; !ok {
 				return nil

@@ -1,6 +1,10 @@
 package outbox
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/xpd-platform/xpd/internal/testkit"
+)
 
 func TestRunner_resendsARefusedBatch(t *testing.T) {
 	t.Parallel()
@@ -38,12 +42,12 @@ func TestRunner_keepsChangesForTheSlowestSink(t *testing.T) {
 	b.addSink("fast")
 	b.addSink("slow")
 	b.expectSinkMatches("slow")
-	b.must(b.Pause(t.Context(), "slow", true))
+	testkit.NoError(b.t, b.Pause(t.Context(), "slow", true))
 	for range 3 { // The Runner deletes delivered changes in every round.
 		b.insertEvents(2)
 		b.expectSinkMatches("fast")
 	}
-	b.must(b.Pause(t.Context(), "slow", false))
+	testkit.NoError(b.t, b.Pause(t.Context(), "slow", false))
 	b.expectSinkMatches("slow")
 }
 

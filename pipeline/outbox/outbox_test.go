@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/pipeline"
 )
 
@@ -53,7 +54,7 @@ func TestRunner_consistentAtEveryOffset(t *testing.T) {
 		shoppers.Go(func() error { return b.simulateTraffic(ctx, seed) })
 	}
 	_, err := b.simulateVisit(t.Context(), 100)
-	b.must(err)
+	testkit.NoError(b.t, err)
 	m := b.addSink("lake")
 	m.acksToLose.Store(3)
 	b.awaitStatus("lake", func(s pipeline.Status) bool { return s.Whole })
@@ -63,7 +64,7 @@ func TestRunner_consistentAtEveryOffset(t *testing.T) {
 			moments = append(moments, now)
 		}
 		if all, _ := b.List(t.Context()); all.Sinks[0].Whole { // A replay must not change the rows at earlier offsets.
-			b.must(b.Replay(t.Context(), "lake", nil))
+			testkit.NoError(b.t, b.Replay(t.Context(), "lake", nil))
 		}
 		_, got := m.copyContents()
 		for _, r := range got {
@@ -76,7 +77,7 @@ func TestRunner_consistentAtEveryOffset(t *testing.T) {
 		}
 	}
 	stop()
-	b.must(shoppers.Wait())
+	testkit.NoError(b.t, shoppers.Wait())
 	b.expectSinkMatches("lake", moments...)
 
 	batches, _ := m.copyContents()
@@ -100,15 +101,15 @@ func TestRunner_sendsEarlierTimes(t *testing.T) {
 	b, ctx := newFixture(t), t.Context()
 	m := b.addSink("lake")
 	_, err := b.simulateVisit(ctx, 1)
-	b.must(err)
+	testkit.NoError(b.t, err)
 	b.expectSinkMatches("lake")
 	decisions, err := b.shop.Treatments(ctx, unit(1), []string{"button"})
-	b.must(err)
+	testkit.NoError(b.t, err)
 	d, earlier := decisions[0], time.Now().Add(-time.Hour).Truncate(time.Second)
 	given := []experiment.Given{{Experiment: d.Experiment, Run: d.Run, Treatment: d.Treatment, Version: d.Version}}
 	_, assignErr := b.shop.Leases().Write(ctx, []experiment.Decided{{Unit: unit(1), At: earlier, Treatments: given}})
 	_, exposeErr := b.shop.Expose(ctx, unit(1), []experiment.ExposureRequest{{Experiment: "button", At: earlier}})
-	b.must(errors.Join(assignErr, exposeErr))
+	testkit.NoError(b.t, errors.Join(assignErr, exposeErr))
 	b.expectSinkMatches("lake")
 	_, got := m.copyContents()
 	for _, column := range []string{"assigned_at", "exposed_at"} {
@@ -123,23 +124,23 @@ func TestRunner_orderOfCommits(t *testing.T) {
 	b := newFixture(t)
 	const insert = `INSERT INTO unit (key, type, id) VALUES (gen_random_uuid(), 'user', $1)`
 	before, err := b.pool.Begin(t.Context())
-	b.must(err)
+	testkit.NoError(b.t, err)
 	_, err = before.Exec(t.Context(), insert, "before the sink")
-	b.must(err)
+	testkit.NoError(b.t, err)
 	m := b.addSink("lake", func(s *pipeline.Sink) { s.Tables = []string{"units"} })
 	slow, err := b.pool.Begin(t.Context())
-	b.must(err)
+	testkit.NoError(b.t, err)
 	for range 5 { // Give the Runner several chances to start the backfill too early.
 		b.exec(insert, "tick")
 		b.awaitStatus("lake", func(pipeline.Status) bool { s, _ := b.readSnapshot(t.Context()); return !s.hasUnnumbered })
 	}
-	b.must(before.Commit(t.Context()))
+	testkit.NoError(b.t, before.Commit(t.Context()))
 	b.awaitStatus("lake", isCaughtUp)
 	_, err = slow.Exec(t.Context(), insert, "slow")
-	b.must(err)
+	testkit.NoError(b.t, err)
 	b.exec(insert, "quick")
 	b.awaitStatus("lake", isCaughtUp)
-	b.must(slow.Commit(t.Context()))
+	testkit.NoError(b.t, slow.Commit(t.Context()))
 	b.awaitStatus("lake", isCaughtUp)
 	var ids []any
 	_, got := m.copyContents()
@@ -157,14 +158,14 @@ func TestRunner_aSinkThatIsDown(t *testing.T) {
 	t.Parallel()
 	b := newFixture(t)
 	_, err := b.simulateVisit(t.Context(), 1)
-	b.must(err)
+	testkit.NoError(b.t, err)
 	b.addSink("well")
 	m := b.addSink("down", func(s *pipeline.Sink) { s.MaxBacklog = 1 << 20 })
 	b.expectSinkMatches("down")
 
 	m.down.Store(true)
 	_, err = b.shop.ForgetUnit(t.Context(), unit(1))
-	b.must(err)
+	testkit.NoError(b.t, err)
 	s := b.awaitStatus("down", func(s pipeline.Status) bool { return s.Error != "" })
 	if s.LagRows == 0 || s.LagSeconds <= 0 || s.Backlog == 0 || s.Trouble(time.Now()) != "" || s.Trouble(time.Now().Add(time.Hour)) != "it is down" {
 		t.Errorf("status: %+v", s)
@@ -176,16 +177,16 @@ func TestRunner_aSinkThatIsDown(t *testing.T) {
 	b.expectSinkMatches("well")
 	b.awaitStatus("down", func(pipeline.Status) bool {
 		var kept int
-		b.must(b.pool.QueryRow(t.Context(), `SELECT count(*) FROM outbox WHERE NOT deleted`).Scan(&kept))
+		testkit.NoError(b.t, b.pool.QueryRow(t.Context(), `SELECT count(*) FROM outbox WHERE NOT deleted`).Scan(&kept))
 		return kept == 0 && strings.Contains(strings.Join(b.runner.Troubles(), ""), "the backlog was dropped")
 	})
 
 	m.down.Store(false)
 	b.expectSinkMatches("down") // The sink must not keep the unit that was erased during the outage.
-	b.must(errors.Join(b.Remove(t.Context(), "well"), b.Remove(t.Context(), "down")))
+	testkit.NoError(b.t, errors.Join(b.Remove(t.Context(), "well"), b.Remove(t.Context(), "down")))
 	b.insertEvents(1)
 	var left int
-	if b.must(b.pool.QueryRow(t.Context(), `SELECT count(*) FROM outbox`).Scan(&left)); left > 0 {
+	if testkit.NoError(b.t, b.pool.QueryRow(t.Context(), `SELECT count(*) FROM outbox`).Scan(&left)); left > 0 {
 		t.Errorf("the outbox has %d rows after all sinks were removed", left)
 	}
 }
@@ -196,15 +197,15 @@ func TestRunner_duringALongTransaction(t *testing.T) {
 	b, ctx := newFixture(t), t.Context()
 	b.addSink("lake")
 	dump, err := b.pool.BeginTx(ctx, pgx.TxOptions{IsoLevel: pgx.RepeatableRead})
-	b.must(err)
-	defer func() { b.must(dump.Rollback(ctx)) }()
+	testkit.NoError(b.t, err)
+	defer func() { testkit.NoError(b.t, dump.Rollback(ctx)) }()
 	_, err = dump.Exec(ctx, `SELECT`)
-	b.must(err)
+	testkit.NoError(b.t, err)
 	b.exec(`DO $$ BEGIN FOR i IN 1..500 LOOP INSERT INTO unit (key, type, id) VALUES (gen_random_uuid(), 'user', i); END LOOP; END $$`)
 	b.awaitStatus("lake", func(s pipeline.Status) (few bool) {
 		_, err := b.pool.Exec(ctx, `INSERT INTO unit (key, type, id) VALUES (gen_random_uuid(), 'user', 0)`) // Transactions of other tests can hold back stream.open_xid for a while.
-		b.must(err)
-		b.must(pgx.BeginFunc(ctx, b.pool, func(tx pgx.Tx) error {
+		testkit.NoError(b.t, err)
+		testkit.NoError(b.t, pgx.BeginFunc(ctx, b.pool, func(tx pgx.Tx) error {
 			const readSQL = `SELECT pg_stat_get_xact_tuples_returned('outbox_position'::regclass) + pg_stat_get_xact_tuples_returned('outbox'::regclass)`
 			var before, after int
 			err := errors.Join(tx.QueryRow(ctx, readSQL).Scan(&before), new(snapshot).read(ctx, tx), tx.QueryRow(ctx, readSQL).Scan(&after))
@@ -243,7 +244,7 @@ func TestStore_pauseAndReplay(t *testing.T) {
 	b.exec(`UPDATE event SET occurred_at = '2020-01-01', received_at = '2020-01-01'`)
 	m := b.addSink("lake")
 	b.expectSinkMatches("lake")
-	b.must(b.Pause(t.Context(), "lake", true))
+	testkit.NoError(b.t, b.Pause(t.Context(), "lake", true))
 	b.insertEvents(3)
 	b.exec(`BEGIN; SET LOCAL xpd.moves_out = on; DELETE FROM event WHERE id = (SELECT id FROM event WHERE occurred_at < '2021-01-01' LIMIT 1); COMMIT`)
 	b.addSink("other")
@@ -251,11 +252,11 @@ func TestStore_pauseAndReplay(t *testing.T) {
 	if s := b.awaitStatus("lake", func(pipeline.Status) bool { return true }); s.LagRows != 3 || s.State() != "paused" {
 		t.Errorf("status of a paused sink after three events were inserted and one was archived: %+v", s)
 	}
-	b.must(b.Pause(t.Context(), "lake", false))
+	testkit.NoError(b.t, b.Pause(t.Context(), "lake", false))
 	b.awaitStatus("lake", isCaughtUp)
 
 	_, before := m.copyContents()
-	b.must(b.Replay(t.Context(), "lake", new(time.Date(2021, 1, 1, 0, 0, 0, 0, time.UTC))))
+	testkit.NoError(b.t, b.Replay(t.Context(), "lake", new(time.Date(2021, 1, 1, 0, 0, 0, 0, time.UTC))))
 	b.awaitStatus("lake", isCaughtUp)
 	_, got := m.copyContents()
 	if again := slices.DeleteFunc(got[len(before):], func(r pipeline.Record) bool { return r.Table.Name != "events" }); len(again) != 3 {
@@ -270,7 +271,7 @@ func TestStore_pauseAndReplay(t *testing.T) {
 		t.Errorf("errors: %v", errs)
 	}
 	def.To += "/elsewhere"
-	b.must(errors.Join(b.Pause(t.Context(), "lake", true), b.Add(t.Context(), def, nil, true)))
+	testkit.NoError(b.t, errors.Join(b.Pause(t.Context(), "lake", true), b.Add(t.Context(), def, nil, true)))
 	if s := b.awaitStatus("lake", func(pipeline.Status) bool { return true }); s.Whole {
 		t.Error("the backfill is complete at a new address that has received nothing")
 	}
@@ -281,7 +282,7 @@ func TestRunner_aSinkThatWasEmptied(t *testing.T) {
 	b := newFixture(t)
 	b.insertEvents(5)
 	m := b.addSink("lake")
-	for _, notice := range []func(){func() { b.insertEvents(1) }, func() { b.must(b.Pause(t.Context(), "lake", false)) }} {
+	for _, notice := range []func(){func() { b.insertEvents(1) }, func() { testkit.NoError(b.t, b.Pause(t.Context(), "lake", false)) }} {
 		b.expectSinkMatches("lake")
 		m.deleteContents()
 		notice()
@@ -301,10 +302,10 @@ func TestSender_resumeDuringABatch(t *testing.T) {
 	def := b.awaitStatus("lake", isCaughtUp).Sink
 	b.stopRunner()
 	f := &sender{r: b.runner, def: def}
-	b.sink("lake").beforeAck.Store(new(func() { b.must(b.Pause(ctx, "lake", false)) }))
+	b.sink("lake").beforeAck.Store(new(func() { testkit.NoError(b.t, b.Pause(ctx, "lake", false)) }))
 	for _, want := range []bool{false, true} {
 		_, err := f.step(ctx)
-		b.must(err)
+		testkit.NoError(b.t, err)
 		if s := b.awaitStatus("lake", func(pipeline.Status) bool { return true }); s.Whole != want {
 			t.Errorf("the sink is complete: %t, want %t", s.Whole, want)
 		}
@@ -334,6 +335,6 @@ func TestRunner_generations(t *testing.T) {
 	if s := startNewEpoch(Foreign); !s.Paused || s.Whole || !strings.Contains(s.Trouble(time.Now()), "another cluster") {
 		t.Errorf("in a copy of the cluster: %+v", s)
 	}
-	b.must(b.Pause(t.Context(), "lake", false))
+	testkit.NoError(b.t, b.Pause(t.Context(), "lake", false))
 	b.expectSinkMatches("lake")
 }

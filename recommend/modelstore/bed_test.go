@@ -24,8 +24,8 @@ import (
 	"github.com/xpd-platform/xpd/experiment/pgstore"
 	"github.com/xpd-platform/xpd/internal/access"
 	"github.com/xpd-platform/xpd/internal/pgtest"
-	"github.com/xpd-platform/xpd/internal/poll"
 	"github.com/xpd-platform/xpd/internal/route"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/migrations"
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/recommend/httpapi"
@@ -38,26 +38,10 @@ const (
 	pageToken = "xpd_page"
 )
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 func checkEqual[T any](t *testing.T, what string, got, want T) {
 	t.Helper()
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("%s (-want +got):\n%s", what, diff)
-	}
-}
-
-func await(t *testing.T, what string, ok func() bool) {
-	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
-	defer cancel()
-	if poll.Until(ctx, 5*time.Millisecond, func(context.Context) (bool, error) { return ok(), nil }) != nil {
-		t.Fatalf("timed out waiting for: %s", what)
 	}
 }
 
@@ -108,15 +92,15 @@ func (n *node) ReadLong(ctx context.Context, _ string, fn func(context.Context, 
 func newGuard(t *testing.T, logger *slog.Logger, origin string) (_ *access.Guard, signing string) {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "tokens")
-	must(t, os.WriteFile(file, fmt.Appendf(nil, "shop assign,ingest,experimenter sha256:%x\nweb page sha256:%x\n",
+	testkit.NoError(t, os.WriteFile(file, fmt.Appendf(nil, "shop assign,ingest,experimenter sha256:%x\nweb page sha256:%x\n",
 		sha256.Sum256([]byte(shopToken)), sha256.Sum256([]byte(pageToken))), 0o600))
 	tokens, err := access.Open(file, logger)
-	must(t, err)
+	testkit.NoError(t, err)
 	secret := pgcluster.Secret("0123456789abcdef0123456789abcdef")
 	signing, err = access.SigningKey(secret, access.Entry{
 		Name: "shop", Roles: []access.Role{access.RoleAssign, access.RoleIngest}, Hash: fmt.Sprintf("sha256:%x", sha256.Sum256([]byte(shopToken))),
 	})
-	must(t, err)
+	testkit.NoError(t, err)
 	return access.New(access.Options{Tokens: tokens, SigningSecret: secret, Origins: []string{origin}, Logger: logger, Registry: prometheus.NewRegistry()}), signing
 }
 
@@ -132,7 +116,7 @@ func startNode(t *testing.T, pool *pgxpool.Pool, trains bool) *node {
 		DB: n.DB, Now: time.Now, Logger: logger, Registry: prometheus.NewRegistry(), Guard: guard,
 		ListenConn: func(ctx context.Context) (*pgx.Conn, error) { return pgx.ConnectConfig(ctx, pool.Config().ConnConfig) },
 	})
-	must(t, err)
+	testkit.NoError(t, err)
 	s := modelstore.New(modelstore.Options{
 		DB: n, Definitions: pgstore.Beside{Store: service.Store}, Tick: 20 * time.Millisecond, Patience: time.Minute, Logger: logger, Registry: prometheus.NewRegistry(),
 		Ready: service.Store.Ready,
@@ -155,7 +139,7 @@ func startNode(t *testing.T, pool *pgxpool.Pool, trains bool) *node {
 		running.Wait()
 	})
 	n.Client, err = client.NewWith([]string{server.URL}, client.Options{Token: shopToken, Strict: true, GiveUp: 2 * time.Minute, HedgeAfter: -1})
-	must(t, err)
+	testkit.NoError(t, err)
 	n.url, n.models, n.signing = server.URL, n.Models(), signing
 	return n
 }
@@ -174,7 +158,7 @@ func (n *node) recordInteractions(id, eventType string, items ...string) {
 func (n *node) record(events ...client.Event) {
 	n.t.Helper()
 	_, err := n.Record(n.t.Context(), events)
-	must(n.t, err)
+	testkit.NoError(n.t, err)
 }
 
 // recordPurchases records that the given number of units each bought all the items.
@@ -206,15 +190,15 @@ func (n *node) trainModel(name string) client.Model {
 	n.t.Helper()
 	_, _ = n.models.Train(n.t.Context(), name) // The call fails if the model does not exist yet.
 	m, err := tastes.Train(n.t.Context(), n.Client, name, client.ModelSettings{})
-	must(n.t, err)
-	await(n.t, "new version", func() bool { return n.fetchRecommendations("nobody", name, 1).Version == m.Serving.Version })
+	testkit.NoError(n.t, err)
+	testkit.Await(n.t, "new version", func() bool { return n.fetchRecommendations("nobody", name, 1).Version == m.Serving.Version })
 	return m
 }
 
 func (n *node) fetchRecommendations(id, model string, limit int) client.Recommendations {
 	n.t.Helper()
 	answer, err := n.Client.Models().Recommend(n.t.Context(), client.RecommendQuery{Unit: user(id), Model: model, Limit: limit})
-	must(n.t, err)
+	testkit.NoError(n.t, err)
 	return answer
 }
 
@@ -228,6 +212,6 @@ func (n *node) fetchItems(id string, limit int) (items []string) {
 
 func (n *node) queryCount(sql string) (found int) {
 	n.t.Helper()
-	must(n.t, n.Pool.QueryRow(n.t.Context(), sql).Scan(&found))
+	testkit.NoError(n.t, n.Pool.QueryRow(n.t.Context(), sql).Scan(&found))
 	return found
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/chromedp/chromedp"
 
 	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/internal/testkit"
 )
 
 func TestScript_inChromium(t *testing.T) {
@@ -21,7 +22,7 @@ func TestScript_inChromium(t *testing.T) {
 	n := startGroceryNode(t)
 	n.recordInteractions("ann/ü", client.EventViewed, "nail")
 	signed, err := client.SignUnit(n.signing, time.Now().Add(time.Hour), user("ann/ü"))
-	must(t, err)
+	testkit.NoError(t, err)
 
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 	defer cancel()
@@ -31,13 +32,13 @@ func TestScript_inChromium(t *testing.T) {
 	tab, cancel := chromedp.NewContext(ctx)
 	defer cancel()
 	run := func(expression string) (got string) {
-		must(t, chromedp.Do(tab, chromedp.Func(func(ctx context.Context, tab *chromedp.Target) (err error) {
+		testkit.NoError(t, chromedp.Do(tab, chromedp.Func(func(ctx context.Context, tab *chromedp.Target) (err error) {
 			got, err = chromedp.Evaluate[string](expression)(ctx, tab)
 			return err
 		})))
 		return got
 	}
-	must(t, chromedp.Do(tab, chromedp.Navigate(n.origin)))
+	testkit.NoError(t, chromedp.Do(tab, chromedp.Navigate(n.origin)))
 	run(fmt.Sprintf(`import("%s/xpd.js").then(async ({ connect }) => {
 		const said = [];
 		const xpd = connect({unit: {type: "user", id: "ann/ü"}, token: %q, treatments: null, timeout: 45000, onError: (e) => said.push(e.split(": ")[1].slice(0, 3))});
@@ -49,7 +50,7 @@ func TestScript_inChromium(t *testing.T) {
 		while (!(await xpd.flush()));
 		return [own, beside, none].map((a) => a.items.map((i) => i.item)).join(" | ") + said;
 	}).catch(String).then((text) => (window.got = text)), ""`, n.url, signed))
-	await(t, "end of the script", func() bool { return run(`window.got || ""`) != "" })
+	testkit.Await(t, "end of the script", func() bool { return run(`window.got || ""`) != "" })
 	checkEqual(t, "the browser's results", run(`got`), "hammer,pot | pot | 404")
 	checkEqual(t, "events", n.queryCount(`SELECT count(*) FROM event WHERE type = 'recommended' AND sender = 2 AND properties ->> 'model' = 'bought_together'`), 2)
 }

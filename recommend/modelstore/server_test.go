@@ -14,6 +14,7 @@ import (
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/internal/pgtest"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/migrations"
 )
 
@@ -25,7 +26,7 @@ func TestNewBehaviour(t *testing.T) {
 	n.recordInteractions(ann, client.EventViewed, "nail")
 	checkEqual(t, "from the cache", n.fetchItems(ann, 1), []string{"milk"})
 	n.ahead.Add(int64(6 * time.Second))
-	await(t, "background refresh of the cache", func() bool { return n.fetchItems(ann, 1)[0] == "hammer" })
+	testkit.Await(t, "background refresh of the cache", func() bool { return n.fetchItems(ann, 1)[0] == "hammer" })
 
 	n.recordInteractions(ann, client.EventBought, "hammer", "nail", "milk", "tea")
 	n.ahead.Add(int64(50 * time.Second))
@@ -52,13 +53,13 @@ func TestNewBehaviour(t *testing.T) {
 func (n *node) sendRequest(method, path, token, body string) (status int, text string, header http.Header) {
 	n.t.Helper()
 	req, err := http.NewRequest(method, n.url+path, strings.NewReader(body))
-	must(n.t, err)
+	testkit.NoError(n.t, err)
 	req.Header = http.Header{"Authorization": {"Bearer " + token}, "Content-Type": {"application/json"}, "Origin": {n.origin}}
 	resp, err := http.DefaultClient.Do(req)
-	must(n.t, err)
+	testkit.NoError(n.t, err)
 	defer resp.Body.Close()
 	all, err := io.ReadAll(resp.Body)
-	must(n.t, err)
+	testkit.NoError(n.t, err)
 	return resp.StatusCode, string(all), resp.Header
 }
 
@@ -91,12 +92,12 @@ func TestMergedIdentities(t *testing.T) {
 	}
 
 	other := startNode(t, n.Pool, false)
-	await(t, "personalized response", func() bool { return other.fetchItems("cookie", 1)[0] == "hammer" })
+	testkit.Await(t, "personalized response", func() bool { return other.fetchItems("cookie", 1)[0] == "hammer" })
 	n.mustSendRequest(http.MethodDelete, "/v1/units/user/ann", "")
 	for _, id := range []string{"ann", "cookie"} {
 		checkEqual(t, "for the erased "+id, n.fetchItems(id, 1), []string{"milk"})
 	}
-	await(t, "erasure on the other node", func() bool { return other.fetchItems("cookie", 1)[0] == "milk" })
+	testkit.Await(t, "erasure on the other node", func() bool { return other.fetchItems("cookie", 1)[0] == "milk" })
 }
 
 func TestRealWorldItemIDs(t *testing.T) {
@@ -116,17 +117,17 @@ func TestRealWorldItemIDs(t *testing.T) {
 	checkEqual(t, "all", n.fetchItems("new", 10), []string{"4711", "04711", "9007199254740993", odd})
 	checkEqual(t, "for the unit that bought 4711.0", n.fetchItems("1", 1), []string{odd})
 	answer, err := n.Client.Models().Recommend(t.Context(), client.RecommendQuery{Unit: user("new"), Model: together, Items: []string{odd}, Exclude: []string{"04711"}, Limit: 2})
-	must(t, err)
+	testkit.NoError(t, err)
 	checkEqual(t, "related to the unusual ID", answer.Items, []client.Recommended{{Item: "4711", Because: []string{odd}}, {Item: "9007199254740993", Popular: true}})
 
 	other := startNode(t, n.Pool, false)
 	checkEqual(t, "on a new node", other.fetchItems("new", 1), []string{"4711"})
 	n.mustSendRequest(http.MethodPut, "/v1/item-rules/sold_out", `{"items": [4711, 9007199254740993], "prefixes": ["Größe"]}`)
 	checkEqual(t, "with a rule", n.fetchItems("new", 10), []string{"04711"})
-	await(t, "rule on the other node", func() bool { return len(other.fetchItems("new", 10)) == 1 })
+	testkit.Await(t, "rule on the other node", func() bool { return len(other.fetchItems("new", 10)) == 1 })
 	n.trainModel(together)
 	checkEqual(t, "with the next model version", n.fetchItems("new", 10), []string{"04711"})
-	must(t, n.models.RemoveRule(t.Context(), "sold_out"))
+	testkit.NoError(t, n.models.RemoveRule(t.Context(), "sold_out"))
 	checkEqual(t, "after removing the rule", len(n.fetchItems("new", 10)), 4)
 }
 
@@ -152,7 +153,7 @@ func TestBot(t *testing.T) {
 	_, err := n.Pool.Exec(t.Context(), `INSERT INTO event (id, unit_key, occurred_at, received_at, type, properties)
 		SELECT gen_random_uuid(), $1, now() + '1 minute', now(), 'viewed', jsonb_build_object('item', i) FROM generate_series(1, 5000) i`,
 		[16]byte(experiment.Unit(user("bot")).Key()))
-	must(t, err)
+	testkit.NoError(t, err)
 	checkEqual(t, "for the bot", n.fetchItems("bot", 1), []string{"pot"})
 	if v := n.trainModel(client.ModelALS).Serving; v.Items != 5 || len(v.Remarks) != 1 {
 		t.Errorf("%+v, want five items and one warning", v)
@@ -186,7 +187,7 @@ func TestRequests(t *testing.T) {
 	n := startGroceryNode(t)
 	n.recordInteractions("ann", client.EventBought, "nail")
 	signed, err := client.SignUnit(n.signing, time.Now().Add(time.Hour), user("ann"))
-	must(t, err)
+	testkit.NoError(t, err)
 	const ann = "/v1/units/user/ann/recommendations?model=bought_together"
 	for _, tt := range []struct {
 		token, path string
@@ -217,21 +218,21 @@ func TestUnused_runsNoQueries(t *testing.T) {
 	t.Parallel()
 	pool := pgtest.NewMigrated(t, migrations.Apply)
 	n, other := startNode(t, pool, true), startNode(t, pool, false)
-	await(t, "first database call", func() bool { return n.calls.Load() > 0 })
+	testkit.Await(t, "first database call", func() bool { return n.calls.Load() > 0 })
 	ticks := n.looks.Load()
-	await(t, "ticks", func() bool { return n.looks.Load() > ticks+10 })
+	testkit.Await(t, "ticks", func() bool { return n.looks.Load() > ticks+10 })
 	checkEqual(t, "database calls", n.calls.Load(), 1)
 
 	_, err := other.models.Apply(t.Context(), client.ModelALS, client.ModelSettings{})
-	must(t, err)
-	await(t, "training of a model that another node created", func() bool { return n.read.Load() > 0 })
+	testkit.NoError(t, err)
+	testkit.Await(t, "training of a model that another node created", func() bool { return n.read.Load() > 0 })
 }
 
 func TestTooManyModels(t *testing.T) {
 	t.Parallel()
 	n := startNode(t, pgtest.NewMigrated(t, migrations.Apply), false)
 	_, err := n.Pool.Exec(t.Context(), `INSERT INTO model SELECT 'm' || i, '{}' FROM generate_series(1, 20) i`)
-	must(t, err)
+	testkit.NoError(t, err)
 	_, err = n.models.Apply(t.Context(), client.ModelALS, client.ModelSettings{})
 	if p, ok := errors.AsType[*client.Problem](err); !ok || !strings.Contains(p.Detail, "the maximum of 20 models") {
 		t.Errorf("creating model 21 = %v, want an error that names the limit", err)

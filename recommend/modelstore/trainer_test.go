@@ -5,12 +5,13 @@ import (
 	"time"
 
 	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/internal/testkit"
 )
 
 func (n *node) getModel() client.Model {
 	n.t.Helper()
 	m, err := n.models.Get(n.t.Context(), together)
-	must(n.t, err)
+	testkit.NoError(n.t, err)
 	return m
 }
 
@@ -20,23 +21,23 @@ func TestRollback(t *testing.T) {
 	other := startNode(t, n.Pool, false)
 	n.recordPurchases(20, "spam")
 	n.ahead.Add(int64(6 * time.Hour))
-	await(t, "scheduled training", func() bool { return other.fetchItems("new", 1)[0] == "spam" })
+	testkit.Await(t, "scheduled training", func() bool { return other.fetchItems("new", 1)[0] == "spam" })
 
 	m, err := other.models.Serve(t.Context(), together, 1)
-	must(t, err)
+	testkit.NoError(t, err)
 	checkEqual(t, "state", m.State, "held")
 	checkEqual(t, "after the rollback", other.fetchItems("new", 1), []string{"milk"})
-	await(t, "rollback on the training node", func() bool { return n.fetchItems("new", 1)[0] == "milk" })
+	testkit.Await(t, "rollback on the training node", func() bool { return n.fetchItems("new", 1)[0] == "milk" })
 
 	m = n.trainModel(together)
 	checkEqual(t, "versions", [2]int{m.Serving.Version, m.Other.Version}, [2]int{3, 1})
 	checkEqual(t, "stored versions", n.queryCount(`SELECT count(DISTINCT run) FROM model_part`), 2)
 
 	n.ahead.Add(int64(100 * 24 * time.Hour))
-	await(t, "failure due to missing events", func() bool { return n.getModel().State == "failing" })
+	testkit.Await(t, "failure due to missing events", func() bool { return n.getModel().State == "failing" })
 	checkEqual(t, "the version that keeps serving", n.fetchRecommendations("new", together, 1).Version, 3)
 
-	must(t, n.models.Remove(t.Context(), together))
+	testkit.NoError(t, n.models.Remove(t.Context(), together))
 	checkEqual(t, "parts", n.queryCount(`SELECT count(*) FROM model_part`), 0)
 }
 
@@ -47,12 +48,12 @@ func TestTrainingOutlivesItsPrimary(t *testing.T) {
 	held := make(chan struct{})
 	old.reading.Store(&held)
 	_, err := old.models.Train(t.Context(), together)
-	must(t, err)
-	await(t, "training", func() bool { return old.read.Load() == 2 })
+	testkit.NoError(t, err)
+	testkit.Await(t, "training", func() bool { return old.read.Load() == 2 })
 
 	old.recordPurchases(20, "new")
 	next := startNode(t, old.Pool, true)
-	await(t, "version of the next node", func() bool { return old.fetchItems("ann", 1)[0] == "new" })
+	testkit.Await(t, "version of the next node", func() bool { return old.fetchItems("ann", 1)[0] == "new" })
 	next.here.Store(false)
 	old.reading.Store(nil)
 	close(held)
@@ -67,9 +68,9 @@ func TestDamagedVersion(t *testing.T) {
 	n := startGroceryNode(t)
 	n.trainModel(client.ModelMostPopular)
 	_, err := n.Pool.Exec(t.Context(), `UPDATE model_part SET data = substr(data, 1, 100) WHERE model = $1`, together)
-	must(t, err)
+	testkit.NoError(t, err)
 	other := startNode(t, n.Pool, false)
 	checkEqual(t, "versions", [2]int{other.fetchRecommendations("ann", together, 1).Version, other.fetchRecommendations("ann", client.ModelMostPopular, 1).Version}, [2]int{0, 1})
 	n.trainModel(together)
-	await(t, "retrained model", func() bool { return other.fetchRecommendations("ann", together, 1).Version == 2 })
+	testkit.Await(t, "retrained model", func() bool { return other.fetchRecommendations("ann", together, 1).Version == 2 })
 }

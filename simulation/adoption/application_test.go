@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
+
+	"github.com/xpd-platform/xpd/internal/testkit"
 )
 
 // application inserts orders on four connections through one multi-host connection string, and remembers each acknowledged order.
@@ -101,10 +103,10 @@ func (a *application) verify(step string) (failures int) {
 		return fmt.Sprint(a.lastError), len(ids) >= goal
 	})
 	conn, err := pgx.Connect(t.Context(), a.dsn)
-	a.f.must(err)
+	testkit.NoError(a.f.t, err)
 	defer conn.Close(t.Context())
 	var found int
-	a.f.must(conn.QueryRow(t.Context(), "SELECT count(*) FROM orders WHERE id = ANY ($1) AND total = 7 * id", ids).Scan(&found))
+	testkit.NoError(a.f.t, conn.QueryRow(t.Context(), "SELECT count(*) FROM orders WHERE id = ANY ($1) AND total = 7 * id", ids).Scan(&found))
 	if found != len(ids) {
 		t.Fatalf("after %s, the primary has %d of %d acknowledged orders", step, found, len(ids))
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/xpd-platform/xpd/failover"
 	"github.com/xpd-platform/xpd/internal/pgtemp"
 	"github.com/xpd-platform/xpd/internal/poll"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/simulation/clustertest"
 	"github.com/xpd-platform/xpd/simulation/localcluster"
@@ -38,17 +39,10 @@ func newFixture(t *testing.T, o localcluster.Options) *fixture {
 	f.Cluster = clustertest.Open(t, o)
 	var err error
 	f.bin, err = pgtemp.BinDir()
-	f.must(err)
+	testkit.NoError(f.t, err)
 	f.user, err = pgtemp.Credential()
-	f.must(err)
+	testkit.NoError(f.t, err)
 	return f
-}
-
-func (f *fixture) must(err error) {
-	f.t.Helper()
-	if err != nil {
-		f.t.Fatal(err)
-	}
 }
 
 // path returns a path outside the nodes' directories that PostgreSQL's user can create.
@@ -58,8 +52,8 @@ func (f *fixture) port(id pgcluster.NodeID) int { return f.Members()[id[1]-'1'].
 
 func (f *fixture) writeFile(name, text string) string {
 	f.t.Helper()
-	f.must(os.WriteFile(f.path(name), []byte(text), 0o644))
-	f.must(os.Chmod(f.path(name), 0o644))
+	testkit.NoError(f.t, os.WriteFile(f.path(name), []byte(text), 0o644))
+	testkit.NoError(f.t, os.Chmod(f.path(name), 0o644))
 	return f.path(name)
 }
 
@@ -85,7 +79,7 @@ func (f *fixture) runTool(name string, args ...string) string {
 func (f *fixture) psql(data, role string, statements ...string) string {
 	f.t.Helper()
 	pidFile, err := os.ReadFile(filepath.Join(data, "postmaster.pid"))
-	f.must(err)
+	testkit.NoError(f.t, err)
 	lines := strings.Split(string(pidFile), "\n")
 	args := []string{"-XAtq", "-v", "ON_ERROR_STOP=1", "-p", lines[3], "-h", lines[4], "-U", role, "-d", "postgres"}
 	for _, sql := range statements {
@@ -122,13 +116,13 @@ func (f *fixture) awaitReady() {
 	f.t.Helper()
 	ctx, cancel := context.WithTimeout(f.t.Context(), f.timeout)
 	defer cancel()
-	f.must(f.WaitReady(ctx))
+	testkit.NoError(f.t, f.WaitReady(ctx))
 }
 
 func (f *fixture) startNodes() {
 	f.t.Helper()
 	for _, m := range f.Members() {
-		f.must(f.StartNode(m.ID))
+		testkit.NoError(f.t, f.StartNode(m.ID))
 	}
 }
 
@@ -197,7 +191,7 @@ func (f *fixture) writeClonerPassword() {
 func (f *fixture) release(id pgcluster.NodeID, superuser string) (data string) {
 	f.t.Helper()
 	var status failover.ReleaseStatus
-	f.must(json.Unmarshal(f.pgctl("release", string(id), "-y", "--json"), &status))
+	testkit.NoError(f.t, json.Unmarshal(f.pgctl("release", string(id), "-y", "--json"), &status))
 	data = status.Progress.DataDir
 	if status.Progress.Superuser != superuser {
 		f.t.Fatalf("the superuser is %q, want %q", status.Progress.Superuser, superuser)

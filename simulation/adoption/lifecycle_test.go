@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/xpd-platform/xpd/failover"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/simulation/localcluster"
 )
 
@@ -41,12 +42,12 @@ roles:
 	f.awaitReady()
 	app.verify("switchover")
 
-	f.must(f.KillNode(t.Context(), "n2"))
+	testkit.NoError(f.t, f.KillNode(t.Context(), "n2"))
 	app.verify("failover")
-	f.must(f.StartNode("n2"))
+	testkit.NoError(f.t, f.StartNode("n2"))
 	f.awaitReady()
 	primary, err := f.Primary(t.Context())
-	f.must(err)
+	testkit.NoError(f.t, err)
 	if primary != "n3" { // A clone is the harder case, because it never had the old server's configuration files.
 		f.pgctl("switchover", "--to", "n3", "-y")
 		f.awaitReady()
@@ -69,14 +70,14 @@ roles:
 
 	// A restart of xpd neither disturbs the released server nor starts a standby.
 	for _, m := range f.Members() {
-		f.must(f.KillXPD(m.ID))
+		testkit.NoError(f.t, f.KillXPD(m.ID))
 	}
 	f.startNodes()
 	f.awaitOutput("released to plain PostgreSQL", "doctor")
 	f.awaitOutput("stop and disable xpd", "why")
 	f.awaitOutput("n3 is a plain PostgreSQL server", "release", "n3")
 	for _, m := range f.Members() {
-		f.must(f.StopNode(t.Context(), m.ID))
+		testkit.NoError(f.t, f.StopNode(t.Context(), m.ID))
 	}
 	if failures := app.verify("restart of xpd"); failures != 0 {
 		t.Errorf("the application got %d errors from the released server", failures)
@@ -87,8 +88,8 @@ roles:
 
 	// The server needs nothing but its data directory.
 	f.runTool("pg_ctl", "stop", "-D", data)
-	f.must(os.Rename(data, f.path("moved")))
-	f.must(os.RemoveAll(filepath.Dir(data)))
+	testkit.NoError(f.t, os.Rename(data, f.path("moved")))
+	testkit.NoError(f.t, os.RemoveAll(filepath.Dir(data)))
 	f.runTool("pg_ctl", "start", "-D", f.path("moved"), "-l", f.path("moved.log"))
 	app.verify("restart without xpd")
 }
@@ -97,7 +98,7 @@ roles:
 func TestClone_resumes(t *testing.T) { //nolint:paralleltest // see TestLifecycle
 	f := newFixture(t, localcluster.Options{})
 	old := f.startOldServer("")
-	f.must(f.command("mkdir", f.path("space")).Run())
+	testkit.NoError(f.t, f.command("mkdir", f.path("space")).Run())
 	f.psql(old, "dba", fmt.Sprintf("CREATE TABLESPACE space LOCATION '%s'", f.path("space")), "CREATE TABLE far TABLESPACE space AS SELECT 42")
 	f.writeClonerPassword()
 	app := f.startApplication("sslmode=disable")
@@ -105,15 +106,15 @@ func TestClone_resumes(t *testing.T) { //nolint:paralleltest // see TestLifecycl
 		f.await(sql, func() (string, bool) { got := f.psql(old, "dba", sql); return got, got == want })
 	}
 	copyOf := func(node, name string) string { return filepath.Join(f.Dir(), node, "pg", name) }
-	f.must(f.StartNode("n2"))
-	f.must(f.StartNode("n3"))
+	testkit.NoError(f.t, f.StartNode("n2"))
+	testkit.NoError(f.t, f.StartNode("n3"))
 	awaitRows("SELECT count(replay_lsn) FROM pg_stat_replication", "2")
 
 	// Only a base backup from now on contains this file.
 	f.writeFile("old-data/late", "")
 	f.psql(old, "dba", "ALTER SYSTEM SET work_mem = '9MB'")
-	f.must(f.KillXPD("n2"))
-	f.must(f.KillNode(t.Context(), "n3"))
+	testkit.NoError(f.t, f.KillXPD("n2"))
+	testkit.NoError(f.t, f.KillNode(t.Context(), "n3"))
 	awaitRows("SELECT active FROM pg_replication_slots WHERE slot_name = 'xpd_0_n3'", "f")
 	f.psql(old, "dba", "SELECT pg_drop_replication_slot('xpd_0_n3')")
 	if failures := app.verify("clone"); failures != 0 {
@@ -144,8 +145,8 @@ func TestRelease_resumes(t *testing.T) { //nolint:paralleltest // see TestLifecy
 	app := f.startApplication("sslmode=verify-full&sslrootcert=" + f.CAFile())
 
 	cl, err := f.Client()
-	f.must(err)
-	f.must(cl.ReleaseNode(t.Context(), "n1", ""))
+	testkit.NoError(f.t, err)
+	testkit.NoError(f.t, cl.ReleaseNode(t.Context(), "n1", ""))
 	var status failover.ReleaseStatus
 	f.await("the cleanup's error", func() (string, bool) {
 		status, err = cl.ReleaseStatus(t.Context(), "n1")
@@ -153,8 +154,8 @@ func TestRelease_resumes(t *testing.T) { //nolint:paralleltest // see TestLifecy
 	})
 	app.verify("failed cleanup")
 
-	f.must(f.KillNode(t.Context(), "n1"))
-	f.must(f.StartNode("n1"))
+	testkit.NoError(f.t, f.KillNode(t.Context(), "n1"))
+	testkit.NoError(f.t, f.StartNode("n1"))
 	app.verify("power failure")
 	f.awaitOutput(`database "closed"`, "release", "n1", "--timeout", "1s")
 	f.psql(data, "xpd_admin", "ALTER DATABASE closed ALLOW_CONNECTIONS true")
@@ -169,7 +170,7 @@ func TestRelease_resumes(t *testing.T) { //nolint:paralleltest // see TestLifecy
 		t.Errorf("the table of the role xpd contains %q, want 42", got)
 	}
 
-	f.must(f.Stop(t.Context()))
+	testkit.NoError(f.t, f.Stop(t.Context()))
 	if control := f.runTool("pg_controldata", data); strings.Contains(control, "in production") {
 		t.Errorf("the released server was not shut down cleanly:\n%s", control)
 	}

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/xpd-platform/xpd/internal/pgtest"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/simulation/localcluster"
 )
@@ -117,7 +118,7 @@ func TestPatroni(t *testing.T) { //nolint:paralleltest // see TestLifecycle
 	app.verify("failover")
 	f.awaitReady()
 	primary, err := f.Primary(t.Context())
-	f.must(err)
+	testkit.NoError(f.t, err)
 	f.awaitOutput("end the cluster", "release", string(primary), "--dry-run")
 	f.release(primary, "postgres")
 	app.verify("release")
@@ -127,7 +128,7 @@ func TestPatroni(t *testing.T) { //nolint:paralleltest // see TestLifecycle
 func (f *fixture) checkPaused(address string) (output string, paused bool) {
 	f.t.Helper()
 	page, err := os.ReadFile("../../docs/operations/migrating-from-patroni.md")
-	f.must(err)
+	testkit.NoError(f.t, err)
 	check := regexp.MustCompile(`(?m)^ +(curl .*) &&$`).FindSubmatch(page)
 	if check == nil {
 		f.t.Fatal("the guide has no curl command that checks the pause")
@@ -145,11 +146,11 @@ func (f *fixture) findFreeAddress() string {
 func (f *fixture) startService(name, program string, args ...string) (stop func()) {
 	f.t.Helper()
 	log, err := os.Create(f.path(name + ".log"))
-	f.must(err)
+	testkit.NoError(f.t, err)
 	defer log.Close()
 	cmd := f.command(program, args...)
 	cmd.Stdout, cmd.Stderr, cmd.SysProcAttr.Pdeathsig = log, log, syscall.SIGKILL
-	f.must(cmd.Start())
+	testkit.NoError(f.t, cmd.Start())
 	stop = sync.OnceFunc(func() {
 		_ = cmd.Process.Signal(syscall.SIGTERM)
 		_ = cmd.Wait()

@@ -20,6 +20,7 @@ import (
 	"github.com/xpd-platform/xpd/internal/certs"
 	"github.com/xpd-platform/xpd/internal/pgtest"
 	"github.com/xpd-platform/xpd/internal/poll"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/simulation"
 	"github.com/xpd-platform/xpd/simulation/clustertest"
@@ -69,19 +70,19 @@ func startBed(t *testing.T, program string) *bed {
 	defer cancel()
 	var err error
 	b.api, err = b.Client()
-	must(t, err)
+	testkit.NoError(t, err)
 	experiments := simulation.Samples()
 	experiments[1].Eligible = "staff" // No request has this attribute, so the rule fails.
-	must(t, simulation.Install(ctx, b.api, experiments))
+	testkit.NoError(t, simulation.Install(ctx, b.api, experiments))
 	// Start Prometheus after the tables exist, because table sizes are read only once a minute.
 	b.prometheus = startPrometheus(t, program, b.Cluster)
 	plan := pgcluster.UsualBackupPlan() // No backup runs until a restart enables archive_mode, but the metrics appear.
 	plan.Repositories, plan.Unencrypted = []pgcluster.Repository{{Path: filepath.Join(filepath.Dir(b.Dir()), "repository")}}, true
 	_, err = b.api.Backups().Propose(ctx, plan, "a test")
-	must(t, err)
+	testkit.NoError(t, err)
 	b.await(ctx, t, "xpd_backup_last_success_timestamp_seconds")
 	_, err = b.api.Backups().End(ctx, "a test")
-	must(t, err)
+	testkit.NoError(t, err)
 	var shoppers sync.WaitGroup
 	shoppers.Go(func() { b.generateLoad(t.Context(), experiments[0].Key) })
 	t.Cleanup(shoppers.Wait)
@@ -105,7 +106,7 @@ func (b *bed) generateLoad(ctx context.Context, experiment string) {
 func (b *bed) findRoles(ctx context.Context, t *testing.T) {
 	t.Helper()
 	id, err := b.Primary(ctx)
-	must(t, err)
+	testkit.NoError(t, err)
 	b.standbys = slices.DeleteFunc(slices.Clone(b.Members()), func(m pgcluster.Member) bool { return m.ID == id })
 	b.primary = b.Members()[slices.IndexFunc(b.Members(), func(m pgcluster.Member) bool { return m.ID == id })]
 }
@@ -114,10 +115,10 @@ func (b *bed) findRoles(ctx context.Context, t *testing.T) {
 func (b *bed) openSession(ctx context.Context, t *testing.T, m pgcluster.Member, sql string) *pgx.Conn {
 	t.Helper()
 	conn, err := b.Admin(ctx, m.ID)
-	must(t, err)
+	testkit.NoError(t, err)
 	t.Cleanup(func() { _ = conn.Close(context.WithoutCancel(ctx)) })
 	_, err = conn.Exec(ctx, sql)
-	must(t, err)
+	testkit.NoError(t, err)
 	return conn
 }
 
@@ -139,7 +140,7 @@ func (b *bed) injectFaults(ctx context.Context, t *testing.T) {
 	paused := b.openSession(ctx, t, slow, `SELECT pg_wal_replay_pause()`)
 
 	var room int
-	must(t, b.openSession(ctx, t, crowded, `SELECT`).QueryRow(ctx, `
+	testkit.NoError(t, b.openSession(ctx, t, crowded, `SELECT`).QueryRow(ctx, `
 		SELECT current_setting('max_connections')::int - current_setting('superuser_reserved_connections')::int - sum(numbackends)::int
 		FROM pg_stat_database`).Scan(&room))
 	for range room - 2 {
@@ -153,28 +154,28 @@ func (b *bed) injectFaults(ctx context.Context, t *testing.T) {
 		fmt.Sprintf(`ALERTS{alertname="XpdCriticalFinding", code="XPD-D039", node=%q}`, slow.ID),
 		`ALERTS{alertname="XpdFinding", code="XPD-D040"}`, `ALERTS{alertname="XpdRuleFails", experiment="search_columns"}`)
 	_, err := paused.Exec(ctx, `SELECT pg_wal_replay_resume()`)
-	must(t, err)
+	testkit.NoError(t, err)
 }
 
 func (b *bed) shortenCertificate(t *testing.T, m pgcluster.Member) {
 	t.Helper()
 	dir := filepath.Dir(b.CAFile())
 	ca, err := certs.ParseCA(readFile(t, b.CAFile()), readFile(t, filepath.Join(dir, certs.CAKeyFile)))
-	must(t, err)
+	testkit.NoError(t, err)
 	cert, key, err := ca.Issue(certs.Request{Node: m.ID, Hosts: []string{m.Host}, Life: 24 * time.Hour})
-	must(t, err)
+	testkit.NoError(t, err)
 	dir = filepath.Join(dir, string(m.ID))
-	must(t, errors.Join(os.WriteFile(filepath.Join(dir, certs.KeyFile), key, 0o600), os.WriteFile(filepath.Join(dir, certs.CertFile), cert, 0o600)))
+	testkit.NoError(t, errors.Join(os.WriteFile(filepath.Join(dir, certs.KeyFile), key, 0o600), os.WriteFile(filepath.Join(dir, certs.CertFile), cert, 0o600)))
 }
 
 func (b *bed) checkOpenPortHidesNames(ctx context.Context, t *testing.T) {
 	t.Helper()
 	awaitNoProblems(ctx, t, func() (complaints []string) {
 		resp, err := http.Get("http://" + b.openPort + "/metrics")
-		must(t, err)
+		testkit.NoError(t, err)
 		defer resp.Body.Close()
 		text, err := io.ReadAll(resp.Body)
-		must(t, err)
+		testkit.NoError(t, err)
 		for _, name := range []string{"checkout_button", "search_columns", "template1", `"held"`, "xpd_admin", "datname=", "experiment="} {
 			if strings.Contains(string(text), name) {
 				t.Fatalf("the unauthenticated port reveals %s", name)
@@ -200,7 +201,7 @@ func (b *bed) checkMaintenance(ctx context.Context, t *testing.T) {
 		}
 		return nil
 	})
-	must(t, b.KillNode(ctx, gone.ID))
+	testkit.NoError(t, b.KillNode(ctx, gone.ID))
 	// These alerts depend on the test machine, on chance, or on the faults of the previous steps.
 	others := []string{
 		"XpdDiskFillsUp", "XpdDiskFullSoon", "XpdLatencyBurns", "XpdLatencyBurnsFast", "XpdStandbysSlow", "XpdSplitBroken", "XpdRuleFails", "XpdRequestsFail",
@@ -221,7 +222,7 @@ func (b *bed) checkMaintenance(ctx context.Context, t *testing.T) {
 		}
 		return heard
 	})
-	must(t, b.api.EndMaintenance(ctx, gone.ID, "a test"))
+	testkit.NoError(t, b.api.EndMaintenance(ctx, gone.ID, "a test"))
 	b.await(ctx, t, alertSelector("XpdNodeDown", gone), fmt.Sprintf(`ALERTS{alertname="XpdFinding", code="XPD-D008", node=%q}`, gone.ID))
 }
 
@@ -267,8 +268,8 @@ func (b *bed) checkExpressions(ctx context.Context, t *testing.T) {
 
 func (b *bed) killHosts(ctx context.Context, t *testing.T) {
 	t.Helper()
-	must(t, b.KillNode(ctx, b.standbys[1].ID))
+	testkit.NoError(t, b.KillNode(ctx, b.standbys[1].ID))
 	b.await(ctx, t, `ALERTS{alertname="XpdCriticalFinding", code="XPD-D002"}`, `ALERTS{alertname="XpdNobodyLeads", alertstate="firing"}`)
-	must(t, b.KillNode(ctx, b.primary.ID))
+	testkit.NoError(t, b.KillNode(ctx, b.primary.ID))
 	b.await(ctx, t, `ALERTS{alertname="XpdClusterDown"}`)
 }

@@ -25,6 +25,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"github.com/xpd-platform/xpd/internal/pgtest"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/pgcluster/pgmetrics"
 )
@@ -50,7 +51,7 @@ func TestExporter_inOtherDebians(t *testing.T) { //nolint:tparallel // one at a 
 		t.Skip("only root can enter another Debian")
 	}
 	dir, err := filepath.Abs("../../bin/alerts") // The checkout is also visible in the other Debian roots.
-	must(t, err)
+	testkit.NoError(t, err)
 	run := func(t *testing.T, name string, args ...string) {
 		t.Helper()
 		cmd := exec.CommandContext(t.Context(), name, args...)
@@ -121,13 +122,13 @@ func generateActivity(t *testing.T, c *pgtest.Cluster) {
 	}
 	session := func(sql string) *pgx.Conn {
 		config, err := pgx.ParseConfig(c.DSN(0))
-		must(t, err)
+		testkit.NoError(t, err)
 		config.Database, config.RuntimeParams["application_name"] = `shöp "1"`, "till"
 		conn, err := pgx.ConnectConfig(ctx, config)
-		must(t, err)
+		testkit.NoError(t, err)
 		t.Cleanup(func() { _ = conn.Close(context.WithoutCancel(ctx)) })
 		_, err = conn.Exec(ctx, sql)
-		must(t, err)
+		testkit.NoError(t, err)
 		return conn
 	}
 	session(`CREATE TABLE held ()`)
@@ -146,10 +147,10 @@ func startExporter(t *testing.T, program, dsn string) (scrape func() seriesValue
 	cmd := exec.CommandContext(t.Context(), program, "--web.listen-address="+address, "--config.file=/dev/null", "--log.level=error",
 		"--collector.database_wraparound", "--collector.long_running_transactions", "--collector.postmaster", "--collector.stat_checkpointer")
 	config, err := pgx.ParseConfig(dsn)
-	must(t, err)
+	testkit.NoError(t, err)
 	cmd.Env = append(os.Environ(), fmt.Sprintf("DATA_SOURCE_NAME=postgres://%s@%s:%d/postgres?sslmode=disable", config.User, config.Host, config.Port))
 	cmd.Stderr = t.Output()
-	must(t, cmd.Start())
+	testkit.NoError(t, cmd.Start())
 	t.Cleanup(func() { _ = cmd.Wait() }) // The end of the test kills the process.
 	return func() seriesValues {
 		resp, err := http.Get("http://" + address + "/metrics")
@@ -158,7 +159,7 @@ func startExporter(t *testing.T, program, dsn string) (scrape func() seriesValue
 		}
 		defer resp.Body.Close()
 		text, err := io.ReadAll(resp.Body)
-		must(t, err)
+		testkit.NoError(t, err)
 		return parseSeries(t, pidAsSlot.ReplaceAllString(string(text), `slot_name="",state=`))
 	}
 }
@@ -206,7 +207,7 @@ func parseSeries(t *testing.T, text string) seriesValues {
 			continue
 		}
 		v, err := strconv.ParseFloat(series[at+1:], 64)
-		must(t, err)
+		testkit.NoError(t, err)
 		all[series[:at]] = v
 	}
 	return all

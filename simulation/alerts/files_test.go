@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	"go.yaml.in/yaml/v3"
+
+	"github.com/xpd-platform/xpd/internal/testkit"
 )
 
 const rulesFile = "../../monitoring/alerts.yml"
@@ -29,17 +31,10 @@ func requireProgram(t *testing.T, name string) string {
 	return path
 }
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 func readFile(t *testing.T, path string) []byte {
 	t.Helper()
 	text, err := os.ReadFile(path)
-	must(t, err)
+	testkit.NoError(t, err)
 	return text
 }
 
@@ -47,8 +42,8 @@ func readFile(t *testing.T, path string) []byte {
 func writeJSON(t *testing.T, path string, v any) {
 	t.Helper()
 	text, err := json.Marshal(v)
-	must(t, err)
-	must(t, os.WriteFile(path, text, 0o600))
+	testkit.NoError(t, err)
+	testkit.NoError(t, os.WriteFile(path, text, 0o600))
 }
 
 type rule struct {
@@ -63,7 +58,7 @@ type rule struct {
 func readRules(t *testing.T) []rule {
 	t.Helper()
 	var file struct{ Groups []struct{ Rules []rule } }
-	must(t, yaml.Unmarshal(readFile(t, rulesFile), &file))
+	testkit.NoError(t, yaml.Unmarshal(readFile(t, rulesFile), &file))
 	var all []rule
 	for _, g := range file.Groups {
 		all = append(all, g.Rules...)
@@ -102,7 +97,7 @@ func listExpressions(t *testing.T, instance string) []expression {
 				Targets []struct{ Expr, LegendFormat string }
 			}
 		}
-		must(t, json.Unmarshal(readFile(t, file), &board))
+		testkit.NoError(t, json.Unmarshal(readFile(t, file), &board))
 		name, known := filepath.Base(file)+": ", []string{"$__rate_interval", "1m", "$__range", "1h"}
 		for _, v := range board.Templating.List { // An undeclared variable is not replaced, and matches nothing.
 			if v.Type == "query" {

@@ -20,6 +20,7 @@ import (
 	"github.com/xpd-platform/xpd/internal/access"
 	"github.com/xpd-platform/xpd/internal/pgtest"
 	"github.com/xpd-platform/xpd/internal/poll"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/simulation/localcluster"
 )
 
@@ -38,7 +39,7 @@ func startPrometheus(t *testing.T, program string, c *localcluster.Cluster) prom
 		targets = append(targets, m.HTTPAddr())
 	}
 	dir := t.TempDir()
-	must(t, os.WriteFile(filepath.Join(dir, "alerts.yml"), regexp.MustCompile(`(?m)^ +interval: .*$`).ReplaceAll(readFile(t, rulesFile), nil), 0o600))
+	testkit.NoError(t, os.WriteFile(filepath.Join(dir, "alerts.yml"), regexp.MustCompile(`(?m)^ +interval: .*$`).ReplaceAll(readFile(t, rulesFile), nil), 0o600))
 	writeJSON(t, filepath.Join(dir, "prometheus.yml"), map[string]any{
 		"global":     map[string]string{"scrape_interval": "2s", "evaluation_interval": "2s"},
 		"rule_files": []string{"alerts.yml"},
@@ -51,7 +52,7 @@ func startPrometheus(t *testing.T, program string, c *localcluster.Cluster) prom
 	p := prometheus{fmt.Sprintf("127.0.0.1:%d", pgtest.FreePorts(t, 1)[0]), time.Now()}
 	cmd := exec.CommandContext(t.Context(), program, "--config.file=prometheus.yml", "--storage.tsdb.path=data", "--web.listen-address="+p.address, "--log.level=warn")
 	cmd.Dir, cmd.Stderr = dir, t.Output()
-	must(t, cmd.Start())
+	testkit.NoError(t, cmd.Start())
 	t.Cleanup(func() { _ = cmd.Wait() }) // The end of the test kills the process.
 	return p
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/simulation/internal/appschema"
 	"github.com/xpd-platform/xpd/simulation/localcluster"
@@ -43,11 +44,11 @@ func (b *bed) installApp() {
 func (b *bed) connectToApp(id pgcluster.NodeID) *pgx.Conn {
 	b.t.Helper()
 	admin, err := b.Admin(b.timeoutContext(), id)
-	b.must(err)
+	testkit.NoError(b.t, err)
 	config := admin.Config()
 	config.Database, config.RuntimeParams["synchronous_commit"] = appschema.Database, "on"
 	conn, err := pgx.ConnectConfig(b.timeoutContext(), config)
-	b.must(errors.Join(err, admin.Close(b.t.Context())))
+	testkit.NoError(b.t, errors.Join(err, admin.Close(b.t.Context())))
 	return conn
 }
 
@@ -58,7 +59,7 @@ func (b *bed) appSQL(statements ...string) {
 	defer conn.Close(b.t.Context())
 	for _, s := range statements {
 		_, err := conn.Exec(b.t.Context(), s)
-		b.must(err)
+		testkit.NoError(b.t, err)
 	}
 }
 
@@ -68,7 +69,7 @@ func (b *bed) queryApp(sql string) string {
 	conn := b.connectToApp(b.primary())
 	defer conn.Close(b.t.Context())
 	var text string
-	b.must(conn.QueryRow(b.t.Context(), sql).Scan(&text))
+	testkit.NoError(b.t, conn.QueryRow(b.t.Context(), sql).Scan(&text))
 	return text
 }
 
@@ -124,6 +125,6 @@ func (b *bed) restoreCluster(args ...string) {
 func (b *bed) readFile(path ...string) string {
 	b.t.Helper()
 	content, err := os.ReadFile(filepath.Join(path...))
-	b.must(err)
+	testkit.NoError(b.t, err)
 	return string(content)
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/failover"
 	"github.com/xpd-platform/xpd/internal/poll"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/simulation/clustertest"
 	"github.com/xpd-platform/xpd/simulation/faulttest"
@@ -49,16 +50,9 @@ func newBed(t *testing.T, o localcluster.Options) *bed {
 
 func (b *bed) start() *bed {
 	b.t.Helper()
-	b.must(b.Start())
+	testkit.NoError(b.t, b.Start())
 	b.ready()
 	return b
-}
-
-func (b *bed) must(err error) {
-	b.t.Helper()
-	if err != nil {
-		b.t.Fatal(err)
-	}
 }
 
 func (b *bed) timeoutContext() context.Context {
@@ -69,7 +63,7 @@ func (b *bed) timeoutContext() context.Context {
 
 func (b *bed) ready() {
 	b.t.Helper()
-	b.must(b.WaitReady(b.timeoutContext()))
+	testkit.NoError(b.t, b.WaitReady(b.timeoutContext()))
 }
 
 func (b *bed) writeCredentials(text string) {
@@ -130,7 +124,7 @@ func (b *bed) await(what string, ok func() bool) {
 func (b *bed) client() *client.Client {
 	b.t.Helper()
 	c, err := b.Client()
-	b.must(err)
+	testkit.NoError(b.t, err)
 	return c
 }
 
@@ -165,7 +159,7 @@ func (b *bed) awaitFinding(code string, there bool) {
 func (b *bed) primary() pgcluster.NodeID {
 	b.t.Helper()
 	id, err := b.Primary(b.timeoutContext())
-	b.must(err)
+	testkit.NoError(b.t, err)
 	return id
 }
 
@@ -173,21 +167,21 @@ func (b *bed) primary() pgcluster.NodeID {
 func (b *bed) sql(statements ...string) {
 	b.t.Helper()
 	conn, err := b.Admin(b.timeoutContext(), b.primary())
-	b.must(err)
+	testkit.NoError(b.t, err)
 	defer conn.Close(b.t.Context())
 	for _, s := range append([]string{"SET synchronous_commit = on"}, statements...) {
 		_, err := conn.Exec(b.t.Context(), s)
-		b.must(err)
+		testkit.NoError(b.t, err)
 	}
 }
 
 func queryNode[T any](b *bed, id pgcluster.NodeID, sql string) T {
 	b.t.Helper()
 	conn, err := b.Admin(b.timeoutContext(), id)
-	b.must(err)
+	testkit.NoError(b.t, err)
 	defer conn.Close(b.t.Context())
 	var v T
-	b.must(conn.QueryRow(b.t.Context(), sql).Scan(&v))
+	testkit.NoError(b.t, conn.QueryRow(b.t.Context(), sql).Scan(&v))
 	return v
 }
 
@@ -214,9 +208,9 @@ func (b *bed) restoreAndReadOrders(args ...string) string {
 	dir := filepath.Join(b.baseDir, "look")
 	b.pgctl(append([]string{"restore", "--to", dir}, args...)...)
 	conn, err := pgx.Connect(b.t.Context(), "user=xpd_admin port=5432 dbname="+queryNode[string](b, b.primary(), "SELECT current_database()")+" host="+dir)
-	b.must(err)
+	testkit.NoError(b.t, err)
 	var orders string
-	b.must(errors.Join(conn.QueryRow(b.t.Context(), ordersSQL).Scan(&orders), conn.Close(b.t.Context())))
+	testkit.NoError(b.t, errors.Join(conn.QueryRow(b.t.Context(), ordersSQL).Scan(&orders), conn.Close(b.t.Context())))
 	b.removeRestoredCopy(dir)
 	return orders
 }
@@ -224,15 +218,15 @@ func (b *bed) restoreAndReadOrders(args ...string) string {
 func (b *bed) removeRestoredCopy(dir string) {
 	b.t.Helper()
 	pid := filepath.Join(dir, "data", "postmaster.pid")
-	b.must(exec.Command("sh", "-c", `kill -QUIT $(head -1 "$0")`, pid).Run())
+	testkit.NoError(b.t, exec.Command("sh", "-c", `kill -QUIT $(head -1 "$0")`, pid).Run())
 	b.await("end of the copy", func() bool { _, err := os.Stat(pid); return err != nil })
-	b.must(os.RemoveAll(dir))
+	testkit.NoError(b.t, os.RemoveAll(dir))
 }
 
 // makeRepositoryDir creates a directory for a repository.
 func (b *bed) makeRepositoryDir() string {
 	b.t.Helper()
 	dir := filepath.Join(b.baseDir, "shared folder's 100%p")
-	b.must(errors.Join(os.Mkdir(dir, 0o700), os.Chmod(dir, 0o777)))
+	testkit.NoError(b.t, errors.Join(os.Mkdir(dir, 0o700), os.Chmod(dir, 0o777)))
 	return dir
 }

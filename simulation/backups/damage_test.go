@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/simulation/faulttest"
 )
@@ -42,26 +43,26 @@ func TestRepository_damagedWALEndsTheRestorablePeriod(t *testing.T) {
 		intact[file] = b.readFile(file)
 	}
 
-	b.must(os.Truncate(files[3], 50))
+	testkit.NoError(b.t, os.Truncate(files[3], 50))
 	b.expect(exitFailed, []string{"backup", "test"}, segments[3], "damaged")
 	b.expectPeriodToEndAt(segments[3])
 	b.awaitFinding("XPD-D055", true)
 
 	flipped := []byte(intact[files[2]])
 	flipped[len(flipped)/2] ^= 0xff
-	b.must(os.WriteFile(files[2], flipped, 0o600))
+	testkit.NoError(b.t, os.WriteFile(files[2], flipped, 0o600))
 	dir := filepath.Join(b.baseDir, "look")
 	b.expect(exitFailed, []string{"restore", "--latest", "--to", dir}, "WAL file "+segments[2]+" is damaged")
 	b.expectPeriodToEndAt(segments[2])
 	b.expect(0, []string{"restore", "--latest", "--cluster", "--dry-run"}, "warning: WAL file "+segments[2]+" is damaged")
 	b.expectRestored(checksums[1], "--latest")
 
-	b.must(os.Truncate(files[1], 0))
+	testkit.NoError(b.t, os.Truncate(files[1], 0))
 	b.expectPeriodToEndAt(segments[1])
 
 	// A file counts as damaged only as long as it is damaged.
 	for _, file := range files[1:3] {
-		b.must(os.WriteFile(file, []byte(intact[file]), 0o600))
+		testkit.NoError(b.t, os.WriteFile(file, []byte(intact[file]), 0o600))
 	}
 	end := b.expectPeriodToEndAt(segments[3])
 	b.expect(exitFailed, []string{"restore", "--cluster", "--dry-run", "--at", b.awaitNextSecond()}, "damaged WAL file "+segments[3])

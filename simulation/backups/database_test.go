@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/xpd-platform/xpd/internal/poll"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/simulation/clustertest"
 	"github.com/xpd-platform/xpd/simulation/faulttest"
@@ -58,7 +59,7 @@ func (b *bed) keepInserting() (stop func()) {
 		if err := <-done; !errors.Is(err, context.Canceled) {
 			b.t.Errorf("an insert of the application failed: %v", err)
 		}
-		b.must(conn.Close(b.t.Context()))
+		testkit.NoError(b.t, conn.Close(b.t.Context()))
 		b.appSQL(insertSQL, insertSQL)
 	}
 }
@@ -137,11 +138,11 @@ func (b *bed) signalAt(step string, signal os.Signal, args ...string) string {
 	cmd := exec.CommandContext(b.t.Context(), clustertest.Program(b.t, "pgctl"), args...)
 	cmd.Env = b.programEnv()
 	stderr, err := cmd.StderrPipe()
-	b.must(errors.Join(err, cmd.Start()))
+	testkit.NoError(b.t, errors.Join(err, cmd.Start()))
 	var out strings.Builder
 	for lines := bufio.NewScanner(stderr); lines.Scan(); {
 		if out.WriteString(lines.Text() + "\n"); strings.Contains(lines.Text(), step) {
-			b.must(cmd.Process.Signal(signal))
+			testkit.NoError(b.t, cmd.Process.Signal(signal))
 		}
 	}
 	if err := cmd.Wait(); err == nil || !strings.Contains(out.String(), step) {

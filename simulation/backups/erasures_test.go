@@ -13,6 +13,7 @@ import (
 
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/internal/pgtest"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/simulation"
 	"github.com/xpd-platform/xpd/simulation/faulttest"
@@ -30,7 +31,7 @@ func (b *bed) requestUser(node pgcluster.NodeID, method, path string) string {
 	var body []byte
 	b.await("response from "+string(node), func() bool {
 		request, err := http.NewRequestWithContext(b.timeoutContext(), method, url+"/v1/units/user/"+path, nil)
-		b.must(err)
+		testkit.NoError(b.t, err)
 		if token := b.Token(); token != "" {
 			request.Header.Set("Authorization", "Bearer "+token)
 		}
@@ -50,7 +51,7 @@ func (b *bed) erase(id string) { b.requestUser(b.primary(), http.MethodDelete, i
 func (b *bed) enroll(ids ...string) {
 	for _, id := range ids {
 		_, err := b.client().Treatments(b.timeoutContext(), client.Unit{Type: "user", ID: id})
-		b.must(err)
+		testkit.NoError(b.t, err)
 	}
 }
 
@@ -72,13 +73,13 @@ func TestRestore_keepsUsersErased(t *testing.T) {
 	b, repositories := startWithBackups(t, 2)
 	kit, ledger := filepath.Join(t.TempDir(), "kit.tar"), filepath.Join(repositories[1], "erasures")
 	b.pgctl("backup", "kit", kit)
-	b.must(simulation.Install(t.Context(), b.client(), simulation.Samples()))
+	testkit.NoError(b.t, simulation.Install(t.Context(), b.client(), simulation.Samples()))
 	b.enroll("ann", "bob", "cy", "dee")
 	beforeErasures := b.awaitNextSecond()
 	// The first target now has another secret, like a backup from before the secret existed.
 	b.sql("UPDATE public.erasure_state SET secret = sha256(secret)")
 	for _, repository := range repositories { // Only the nodes can keep the ledger.
-		b.must(os.Mkdir(filepath.Join(repository, "erasures"), 0o700))
+		testkit.NoError(b.t, os.Mkdir(filepath.Join(repository, "erasures"), 0o700))
 	}
 	b.erase("ann")
 	b.erase("bob")
@@ -97,10 +98,10 @@ func TestRestore_keepsUsersErased(t *testing.T) {
 	b.expectUsers("n2", "bob dee")
 
 	b.awaitFinding(codeLedgerNotCopied, true)
-	b.must(os.Remove(ledger))
+	testkit.NoError(b.t, os.Remove(ledger))
 	b.await("ledger in the second repository", func() bool { _, err := os.Stat(ledger); return err == nil })
 	for _, m := range b.Members() {
-		b.must(b.KillNode(b.timeoutContext(), m.ID))
+		testkit.NoError(b.t, b.KillNode(b.timeoutContext(), m.ID))
 	}
 	restoreCopyWithSecondLedger(t, kit, beforeErasures, repositories[0])
 }
@@ -110,23 +111,23 @@ func restoreCopyWithSecondLedger(t *testing.T, kit, target, firstRepository stri
 	t.Helper()
 	b := newBed(t, localcluster.Options{})
 	dir := filepath.Join(b.Dir(), "n2")
-	b.must(os.MkdirAll(dir, 0o755))
+	testkit.NoError(b.t, os.MkdirAll(dir, 0o755))
 	user, err := pgtest.Credential()
-	if b.must(err); user != nil { // As in the Debian package, whose daemon does not run as root.
-		b.must(os.Chown(dir, int(user.Uid), int(user.Gid)))
+	if testkit.NoError(b.t, err); user != nil { // As in the Debian package, whose daemon does not run as root.
+		testkit.NoError(b.t, os.Chown(dir, int(user.Uid), int(user.Gid)))
 	}
 	restore := []string{"restore", "--kit", kit, "--at", target, "--copy", "--dir", dir}
 	if out, code := b.runProgram("xpd", "", restore...); code == 0 || !strings.Contains(out, "cannot read the erasure ledger") {
 		t.Fatalf("the restore has ignored an unreadable ledger:\n%s", out)
 	}
-	b.must(os.Remove(filepath.Join(firstRepository, "erasures")))
+	testkit.NoError(b.t, os.Remove(filepath.Join(firstRepository, "erasures")))
 	if out, code := b.runProgram("xpd", "", restore...); code != 0 {
 		t.Fatal(out)
 	}
 	info, err := os.Stat(filepath.Join(dir, "erasures"))
-	if b.must(err); user != nil && info.Sys().(*syscall.Stat_t).Uid != user.Uid {
+	if testkit.NoError(b.t, err); user != nil && info.Sys().(*syscall.Stat_t).Uid != user.Uid {
 		t.Error("the ledger does not belong to the owner of the node's directory")
 	}
-	b.must(b.Start())
+	testkit.NoError(b.t, b.Start())
 	b.expectUsers("n1", "dee") // This node has no ledger yet.
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/xpd-platform/xpd/internal/pgtest"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/simulation/faulttest"
 	"github.com/xpd-platform/xpd/simulation/localcluster"
@@ -60,7 +61,7 @@ func TestExtensions(t *testing.T) {
 	b.expectExtensions("at the start", extensions)
 
 	old := b.primary()
-	b.must(b.KillPostgres(old))
+	testkit.NoError(b.t, b.KillPostgres(old))
 	b.await("failover", func() bool { return b.primary() != old })
 	b.expectExtensions("after the failover", extensions)
 
@@ -97,14 +98,14 @@ func (b *bed) expectExtensions(when string, extensions []extension) {
 	})
 	for _, m := range b.Members() {
 		conn, err := b.Admin(b.timeoutContext(), m.ID)
-		b.must(err)
+		testkit.NoError(b.t, err)
 		for _, e := range extensions {
 			results, err := conn.PgConn().Exec(b.timeoutContext(), "SET enable_seqscan = off; EXPLAIN (FORMAT JSON) "+e.query+"; "+e.query).ReadAll()
-			b.must(err)
+			testkit.NoError(b.t, err)
 			if plan, got := string(results[1].Rows[0][0]), string(results[2].Rows[0][0]); got != e.want || !strings.Contains(plan, e.index) {
 				b.t.Errorf("%s, %s on %s returns %q, want %q from the index %s; the plan is %s", when, e.name, m.ID, got, e.want, e.index, plan)
 			}
 		}
-		b.must(conn.Close(b.t.Context()))
+		testkit.NoError(b.t, conn.Close(b.t.Context()))
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/simulation/faulttest"
 )
 
@@ -19,8 +20,8 @@ func TestIncrementalBackup_comparesTheContent(t *testing.T) {
 	for _, content := range []string{"old", "new"} {
 		for _, m := range b.Members() {
 			file := filepath.Join(b.Dir(), string(m.ID), "pg", "data", "marker")
-			b.must(os.WriteFile(file, []byte(content), 0o644))
-			b.must(os.Chtimes(file, modified, modified))
+			testkit.NoError(b.t, os.WriteFile(file, []byte(content), 0o644))
+			testkit.NoError(b.t, os.Chtimes(file, modified, modified))
 		}
 		b.pgctl("backup", "create")
 	}

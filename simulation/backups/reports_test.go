@@ -3,6 +3,7 @@ package backups_test
 import (
 	"testing"
 
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/simulation"
 	"github.com/xpd-platform/xpd/simulation/faulttest"
 	"github.com/xpd-platform/xpd/simulation/internal/enginetest"
@@ -16,28 +17,28 @@ func TestRestore_rebuildsColumnarCopies(t *testing.T) {
 	b, _ := startWithBackups(t, 1)
 	addBuyer := func() enginetest.Buyer {
 		buyer, err := enginetest.AddBuyer(b.timeoutContext(), b.Cluster, program)
-		b.must(err)
+		testkit.NoError(b.t, err)
 		return buyer
 	}
-	b.must(simulation.Install(t.Context(), b.client(), simulation.Samples()))
+	testkit.NoError(b.t, simulation.Install(t.Context(), b.client(), simulation.Samples()))
 	addBuyer()
 	target := b.awaitNextSecond()
 	discarded := addBuyer()
-	b.must(enginetest.CheckReports(b.timeoutContext(), b.Cluster))
+	testkit.NoError(b.t, enginetest.CheckReports(b.timeoutContext(), b.Cluster))
 
 	down := b.Members()[0].ID
 	if down == b.primary() {
 		down = b.Members()[1].ID
 	}
-	b.must(b.KillNode(b.timeoutContext(), down))
+	testkit.NoError(b.t, b.KillNode(b.timeoutContext(), down))
 	b.pgctl("restore", "--cluster", "--primary", string(b.primary()), "--at", target)
-	b.must(enginetest.CheckReports(b.timeoutContext(), b.Cluster, down))
+	testkit.NoError(b.t, enginetest.CheckReports(b.timeoutContext(), b.Cluster, down))
 	for range 50 { // These transactions reuse the IDs of the discarded transactions.
 		b.sql("SELECT pg_current_xact_id()")
 	}
-	b.must(b.StartNode(down))
+	testkit.NoError(b.t, b.StartNode(down))
 	b.ready()
 	addBuyer()
-	b.must(enginetest.CheckReports(b.timeoutContext(), b.Cluster))
-	b.must(discarded.AwaitAbsence(b.timeoutContext()))
+	testkit.NoError(b.t, enginetest.CheckReports(b.timeoutContext(), b.Cluster))
+	testkit.NoError(b.t, discarded.AwaitAbsence(b.timeoutContext()))
 }

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/simulation/faulttest"
 	"github.com/xpd-platform/xpd/simulation/localcluster"
@@ -31,7 +32,7 @@ func TestRepository_missingWALIsFoundAndRepaired(t *testing.T) {
 	lost := b.switchWAL()
 	inGap := b.awaitNextSecond()
 	b.awaitArchived(repositories[0], b.switchWAL())
-	b.must(os.Remove(b.awaitArchived(repositories[0], lost)))
+	testkit.NoError(b.t, os.Remove(b.awaitArchived(repositories[0], lost)))
 
 	out, code := b.runProgram("pgctl", "", "backup", "list")
 	end := regexp.MustCompile(`restorable period: .* to (\d.*Z)`).FindStringSubmatch(out)
@@ -58,13 +59,13 @@ func TestRepository_returningMountIsRepaired(t *testing.T) {
 	faulttest.Slow(t)
 	b, repositories := startWithBackups(t, 1)
 	mount, away := repositories[0], repositories[0]+".away"
-	b.must(os.Rename(mount, away))
+	testkit.NoError(b.t, os.Rename(mount, away))
 	emptied := time.Now()
 	b.pgctl("backup", "set", "-y", "--repository", mount)
 	b.awaitAnyBackup(emptied)
 	b.pgctl("pause", "-y")
 	b.awaitArchived(mount, b.switchWAL())
-	b.must(errors.Join(os.Rename(mount, mount+".hidden"), os.Rename(away, mount)))
+	testkit.NoError(b.t, errors.Join(os.Rename(mount, mount+".hidden"), os.Rename(away, mount)))
 	want := b.writeApp()
 	for range 4 { // A new primary would fill a gap among the last segments from its own WAL.
 		b.awaitArchived(mount, b.switchWAL())
@@ -83,7 +84,7 @@ func TestRepository_outageSparesTheOther(t *testing.T) {
 	faulttest.Slow(t)
 	b, repositories := startWithBackups(t, 2)
 	for down, up := range []int{1, 0} {
-		b.must(os.Chmod(repositories[down], 0))
+		testkit.NoError(b.t, os.Chmod(repositories[down], 0))
 		var want, last string
 		for range 4 {
 			want, last = b.writeApp(), b.switchWAL()
@@ -94,7 +95,7 @@ func TestRepository_outageSparesTheOther(t *testing.T) {
 		began := time.Now()
 		b.expect(exitFailed, []string{"backup", "now"})
 		b.awaitRunIn(up+1, pgcluster.JobIncremental, began)
-		b.must(os.Chmod(repositories[down], 0o750))
+		testkit.NoError(b.t, os.Chmod(repositories[down], 0o750))
 		b.awaitArchived(repositories[down], b.switchWAL())
 		b.awaitFinding("XPD-D043", false)
 	}
@@ -106,13 +107,13 @@ func (b *bed) hangRepository(dir string) (repair func()) {
 	b.t.Helper()
 	info := filepath.Join(dir, "archive", "xpd", "archive.info")
 	link := filepath.Join(b.baseDir, "pipe-"+rand.Text()) // It leads to the pipe also after the repair.
-	b.must(errors.Join(os.Rename(info, info+".real"), syscall.Mkfifo(info, 0o644), os.Link(info, link)))
+	testkit.NoError(b.t, errors.Join(os.Rename(info, info+".real"), syscall.Mkfifo(info, 0o644), os.Link(info, link)))
 	b.t.Cleanup(func() {
 		if pipe, err := os.OpenFile(link, os.O_RDWR, 0); err == nil { // This releases all readers.
-			b.must(errors.Join(os.RemoveAll(info), pipe.Close()))
+			testkit.NoError(b.t, errors.Join(os.RemoveAll(info), pipe.Close()))
 		}
 	})
-	return func() { b.must(os.Rename(info+".real", info)) }
+	return func() { testkit.NoError(b.t, os.Rename(info+".real", info)) }
 }
 
 // overflowQueue writes more WAL than may be queued, and waits until the queue has been discarded.
@@ -145,7 +146,7 @@ func TestRepository_hangs(t *testing.T) {
 	b.awaitArchived(repositories[0], b.switchWAL())
 	b.awaitRunIn(1, pgcluster.JobIncremental, recovered)
 	held, err := b.client().Backups().List(b.timeoutContext())
-	b.must(err)
+	testkit.NoError(b.t, err)
 	if first, second := held[0].Windows, held[1].Windows; len(second) != 1 || !second[0].To.IsZero() || len(first) == 0 || first[len(first)-1].From.Before(recovered) {
 		t.Errorf("the restorable periods are %v and %v, want a gap in the first repository only", first, second)
 	}
@@ -175,7 +176,7 @@ func TestRepository_refusesOneFile(t *testing.T) {
 	// An archive check can find the file and start a backup at once. That backup would wait three minutes for discarded WAL.
 	b.pgctl("pause", "-y")
 	refused := queryNode[string](b, b.primary(), "SELECT pg_walfile_name(pg_current_wal_insert_lsn() + 1)")
-	b.must(os.WriteFile(filepath.Join(filepath.Dir(archived), refused+"-"+strings.Repeat("0", 40)+".zst"), nil, 0o644))
+	testkit.NoError(b.t, os.WriteFile(filepath.Join(filepath.Dir(archived), refused+"-"+strings.Repeat("0", 40)+".zst"), nil, 0o644))
 	began := time.Now()
 	b.switchWAL()
 	b.expect(1, []string{"backup", "list"}, refused)
@@ -192,13 +193,13 @@ func TestBackup_continuesWithoutAHungStandby(t *testing.T) {
 	backups := b.client().Backups()
 	began := time.Now()
 	begun, err := backups.Begin(b.timeoutContext(), pgcluster.JobFull, 1, "a test")
-	b.must(err)
+	testkit.NoError(b.t, err)
 	b.await("backup lock on the primary", func() bool {
 		locks, _ := filepath.Glob(filepath.Join(b.Dir(), string(b.primary()), "pg", "backup", "lock", "*backup*.lock"))
 		return len(locks) > 0
 	})
 	resume, err := localcluster.HangNode(b.Cluster, begun.Job.Node)
-	b.must(err)
+	testkit.NoError(b.t, err)
 	defer resume()
 	if run := b.awaitRun(pgcluster.JobFull, began); run.Node == begun.Job.Node {
 		t.Fatalf("%s finished the backup before it hung", run.Node)
@@ -217,18 +218,18 @@ func TestBackup_reportsAnErrorWhileCopying(t *testing.T) {
 		return filepath.Join(b.Dir(), string(m.ID), "pg/data/base/1/unreadable")
 	}
 	for _, m := range b.Members() {
-		b.must(os.WriteFile(unreadable(m), []byte("data"), 0))
+		testkit.NoError(b.t, os.WriteFile(unreadable(m), []byte("data"), 0))
 	}
 	backups, began := b.client().Backups(), time.Now()
 	_, err := backups.Begin(b.timeoutContext(), pgcluster.JobFull, 1, "a test")
-	b.must(err)
+	testkit.NoError(b.t, err)
 	b.await("failed backup on a standby", func() bool {
 		status, _ := backups.Status(b.timeoutContext())
 		last, _ := status.Last(1, pgcluster.JobFull)
 		return last.Node != b.primary() && strings.Contains(last.Failure(), "Permission denied")
 	})
 	for _, m := range b.Members() {
-		b.must(os.Remove(unreadable(m)))
+		testkit.NoError(b.t, os.Remove(unreadable(m)))
 	}
 	b.awaitRun(pgcluster.JobFull, began)
 }

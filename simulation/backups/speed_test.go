@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/simulation/localcluster"
 	"github.com/xpd-platform/xpd/simulation/s3test"
@@ -21,7 +22,7 @@ func TestSpeed(t *testing.T) { //nolint:paralleltest // the test needs the whole
 	}
 	s3, b := s3test.Start(t, "127.0.0.1"), newBed(t, localcluster.Options{Witnesses: 1}).start()
 	gigabytes, err := strconv.ParseFloat(os.Getenv("GB"), 64)
-	b.must(err)
+	testkit.NoError(b.t, err)
 	b.sql("CREATE TABLE public.orders (id uuid, unit uuid, at timestamptz, total bigint, what text)")
 	for queryNode[float64](b, b.primary(), "SELECT pg_relation_size('public.orders') / 1024.0 ^ 3") < gigabytes {
 		b.sql(`INSERT INTO public.orders SELECT gen_random_uuid(), md5((i / 10)::text)::uuid, clock_timestamp(), i % 9999,
@@ -32,7 +33,7 @@ func TestSpeed(t *testing.T) { //nolint:paralleltest // the test needs the whole
 	run := b.awaitRun(pgcluster.JobFull, time.Time{})
 	lines := fmt.Sprintf("\n%-32s %4.0f s\n", "a full backup", run.Ended.Sub(run.Began).Seconds())
 	timed := func(what string, do func()) {
-		b.must(exec.Command("sync").Run())
+		testkit.NoError(b.t, exec.Command("sync").Run())
 		began := time.Now()
 		do()
 		lines += fmt.Sprintf("%-32s %4.0f s\n", what, time.Since(began).Seconds())
@@ -42,7 +43,7 @@ func TestSpeed(t *testing.T) { //nolint:paralleltest // the test needs the whole
 	timed("a restore, until it answers", func() { b.pgctl("restore", "--latest", "--to", copied) })
 	b.removeRestoredCopy(copied)
 	timed("cp and sync of the same files", func() {
-		b.must(exec.Command("sh", "-c", `cp -r "$0" "$1" && sync -f "$1"`, filepath.Join(b.Dir(), string(run.Node), "pg", "data", "base"), copied).Run())
+		testkit.NoError(b.t, exec.Command("sh", "-c", `cp -r "$0" "$1" && sync -f "$1"`, filepath.Join(b.Dir(), string(run.Node), "pg", "data", "base"), copied).Run())
 	})
 	b.pgctl("backup", "list")
 	t.Log(lines)

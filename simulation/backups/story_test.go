@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/pipeline"
 	"github.com/xpd-platform/xpd/simulation"
@@ -53,7 +54,7 @@ func TestStory(t *testing.T) {
 }
 
 func (s *story) enableBackups() {
-	s.must(simulation.Install(s.t.Context(), s.client(), simulation.Samples()))
+	testkit.NoError(s.t, simulation.Install(s.t.Context(), s.client(), simulation.Samples()))
 	s.requestTreatments("before")
 	s.insertOrders("a")
 	s.installApp()
@@ -79,7 +80,7 @@ func (s *story) enableBackups() {
 	s.pgctl("backup", "kit", s.kit)
 	s.awaitFinding("XPD-D047", false)
 	s.expect(0, []string{"backup", "list"}, "to now", "amcheck found no corruption")
-	s.must(filepath.WalkDir(s.s3.Files, func(path string, d fs.DirEntry, err error) error {
+	testkit.NoError(s.t, filepath.WalkDir(s.s3.Files, func(path string, d fs.DirEntry, err error) error {
 		const zstd = "\x28\xb5\x2f\xfd" // Later versions of pgBackRest omit the cipher's header from bundles.
 		text, _ := os.ReadFile(path)
 		if err == nil && !d.IsDir() && !bytes.HasPrefix(text, []byte("Salted__")) && (!strings.Contains(path, "/bundle/") || bytes.HasPrefix(text, []byte(zstd))) {
@@ -92,7 +93,7 @@ func (s *story) enableBackups() {
 func (s *story) addSink() {
 	s.sinkDir = s.makeRepositoryDir()
 	_, err := s.client().Sinks().Add(s.timeoutContext(), pipeline.Addition{Sink: pipeline.Sink{Name: "lake", To: s.sinkDir, Every: 1}})
-	s.must(err)
+	testkit.NoError(s.t, err)
 	s.expectSinkUnits(true, "before")()
 }
 
@@ -101,7 +102,7 @@ func (s *story) expectSinkUnits(later bool, units string) func() {
 	return func() {
 		s.await("sink with "+units, func() bool {
 			c, err := readback.Parquet(s.sinkDir)
-			s.must(err)
+			testkit.NoError(s.t, err)
 			var ids []string
 			for _, r := range pipeline.Current(c.Records, c.Through)["units"] {
 				ids = append(ids, r.Value("unit_id").(string))
@@ -119,7 +120,7 @@ func (s *story) expectSinkUnits(later bool, units string) func() {
 func (s *story) resumeSink() {
 	s.awaitFinding("XPD-D050", true)
 	_, err := s.client().Sinks().Resume(s.timeoutContext(), "lake")
-	s.must(err)
+	testkit.NoError(s.t, err)
 }
 
 // requestTreatments requests a user's treatments from every running node.
@@ -130,9 +131,9 @@ func (s *story) requestTreatments(id string) {
 			continue
 		}
 		c, err := s.NodeClient(m.ID)
-		s.must(err)
+		testkit.NoError(s.t, err)
 		_, err = c.Treatments(s.timeoutContext(), client.Unit{Type: "user", ID: id})
-		s.must(err)
+		testkit.NoError(s.t, err)
 	}
 }
 
@@ -144,7 +145,7 @@ func (s *story) killPrimary() {
 	s.insertOrders("c")
 	s.sql("CREATE TABLE public.waits ()") // The commit waits until a standby has all earlier WAL.
 	s.dead = s.primary()
-	s.must(s.KillNode(s.timeoutContext(), s.dead))
+	testkit.NoError(s.t, s.KillNode(s.timeoutContext(), s.dead))
 	s.await("other primary", func() bool { return s.primary() != s.dead })
 	s.s3.Resume()
 	s.await("WAL of the dead primary", func() bool {
@@ -181,10 +182,10 @@ func (s *story) restoreWholeCluster() {
 	}
 	count := func() int {
 		conn, err := s.Admin(s.timeoutContext(), s.primary())
-		s.must(err)
+		testkit.NoError(s.t, err)
 		defer conn.Close(s.t.Context())
 		var n int
-		s.must(conn.QueryRow(s.t.Context(), "SELECT count(DISTINCT unit_key) FROM public.assignment").Scan(&n))
+		testkit.NoError(s.t, conn.QueryRow(s.t.Context(), "SELECT count(DISTINCT unit_key) FROM public.assignment").Scan(&n))
 		return n
 	}
 	before := count()
@@ -192,7 +193,7 @@ func (s *story) restoreWholeCluster() {
 		s.t.Error("every node responded from its cache of the time after the target")
 	}
 
-	s.must(s.StartNode(s.dead)) // The node has data from before the restore, and WAL to archive.
+	testkit.NoError(s.t, s.StartNode(s.dead)) // The node has data from before the restore, and WAL to archive.
 	s.dead = ""
 	s.ready()
 	s.insertOrders("f")
@@ -208,7 +209,7 @@ func (s *story) restoreWholeCluster() {
 func (s *story) addNodeFromBackup() {
 	s.insertOrders("g")
 	id, err := s.AddNode(s.timeoutContext(), localcluster.Newcomer{})
-	s.must(err)
+	testkit.NoError(s.t, err)
 	s.ready()
 	if log := s.Log(id); !strings.Contains(log, "restored the data from a backup") || queryNode[string](s.bed, id, ordersSQL) != "a b c d f g" {
 		s.t.Errorf("%s was not restored from the backup:\n%s", id, log)
@@ -224,11 +225,11 @@ func (s *story) addNodeFromBackup() {
 func (s *story) recoverFromLossOfAllHosts() {
 	ledger := filepath.Join(s.s3.Files, "shop", "erasures")
 	old, err := os.ReadFile(ledger)
-	s.must(err)
+	testkit.NoError(s.t, err)
 	s.erase("last") // The hosts are lost before they archive the WAL of this erasure.
 	s.await("upload of the erasure ledger", func() bool { now, _ := os.ReadFile(ledger); return len(now) > len(old) })
 	for _, m := range s.Members() {
-		s.must(s.KillNode(s.timeoutContext(), m.ID))
+		testkit.NoError(s.t, s.KillNode(s.timeoutContext(), m.ID))
 	}
 	s.bed = newBed(s.t, localcluster.Options{})
 	restore := []string{"restore", "--kit", s.kit, "--latest", "--dir", filepath.Join(s.Dir(), "n2")}

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/simulation/faulttest"
 	"github.com/xpd-platform/xpd/simulation/internal/appschema"
@@ -61,12 +62,12 @@ func TestRestore_toJustBeforeDropDatabase(t *testing.T) {
 	}
 	want := b.writeApp()
 	conn, err := b.Admin(b.timeoutContext(), b.primary())
-	b.must(err)
+	testkit.NoError(b.t, err)
 	defer conn.Close(t.Context())
 	var before time.Time
-	b.must(conn.QueryRow(t.Context(), "SELECT now()").Scan(&before))
+	testkit.NoError(b.t, conn.QueryRow(t.Context(), "SELECT now()").Scan(&before))
 	_, err = conn.Exec(t.Context(), "DROP DATABASE "+appschema.Database+" WITH (FORCE)")
-	b.must(err)
+	testkit.NoError(b.t, err)
 	b.insertOrders("later")
 	b.insertOrders("later")
 	b.expectRestored(want, "--at", pgcluster.Moment(before))

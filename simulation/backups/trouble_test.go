@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/simulation/localcluster"
 )
@@ -41,20 +42,20 @@ func TestRepository_outageAndDamage(t *testing.T) {
 	b.awaitFinding("XPD-D043", false)
 
 	// A former primary archives its remaining WAL as a standby.
-	b.must(os.Chmod(two, 0))
+	testkit.NoError(b.t, os.Chmod(two, 0))
 	b.insertOrders("b")
 	old := b.primary()
 	b.pgctl("switchover", "-y")
 	left := filepath.Join(b.Dir(), string(old), "pg", "unarchived", "0*")
 	b.await("WAL that was left", func() bool { names, _ := filepath.Glob(left); return len(names) > 0 })
-	b.must(os.Chmod(two, 0o750))
+	testkit.NoError(b.t, os.Chmod(two, 0o750))
 	b.await("end of it", func() bool { names, _ := filepath.Glob(left); return len(names) == 0 })
 	if got := b.restoreAndReadOrders("--latest", "--repository=2"); got != "a b" {
 		t.Errorf("the second repository has the orders %q", got)
 	}
 
 	// At the queue limit, xpd discards WAL and reports the gap. The next backup ends the gap.
-	b.must(os.Chmod(two, 0))
+	testkit.NoError(b.t, os.Chmod(two, 0))
 	fill := func(segments int) {
 		for range segments {
 			b.insertOrders("c")
@@ -66,7 +67,7 @@ func TestRepository_outageAndDamage(t *testing.T) {
 	fill(18)
 	b.await("gap", func() bool { out, _ := b.runProgram("pgctl", "", "history"); return strings.Contains(out, "WAL gap") })
 	b.expect(1, []string{"backup", "list"}, "XPD-D044")
-	b.must(os.Chmod(two, 0o750))
+	testkit.NoError(b.t, os.Chmod(two, 0o750))
 	b.awaitFinding("XPD-D043", false)
 	b.expect(exitFailed, []string{"restore", "--cluster", "--dry-run", "--repository=2", "--at", within}, "the repository is missing WAL")
 	b.insertOrders("d")
@@ -82,7 +83,7 @@ func TestRepository_outageAndDamage(t *testing.T) {
 	fill(3)
 	b.pgctl("restore", "--cluster", "--latest", "--dry-run")
 	segments, _ := filepath.Glob(filepath.Join(one, "archive", "xpd", "*", "*", hole+"-*"))
-	b.must(os.Remove(segments[0]))
+	testkit.NoError(b.t, os.Remove(segments[0]))
 	b.expect(0, []string{"restore", "--latest", "--to", b.baseDir + "/look"}, "WARNING: WAL ", "is missing from the repository")
 	b.removeRestoredCopy(b.baseDir + "/look")
 	b.expect(exitFailed, []string{"restore", "--latest", "--cluster", "--primary", string(b.primary())}, "is missing from the repository", "The cluster is unchanged")
@@ -91,7 +92,7 @@ func TestRepository_outageAndDamage(t *testing.T) {
 	began := time.Now()
 	b.pgctl("backup", "now", "--full")
 	bundles, _ := filepath.Glob(filepath.Join(one, "backup", "xpd", "*F", "bundle", "*"))
-	b.must(os.Truncate(bundles[len(bundles)-1], 100))
+	testkit.NoError(b.t, os.Truncate(bundles[len(bundles)-1], 100))
 	b.expect(exitFailed, []string{"backup", "test"}, "the test failed")
 	if run := b.awaitRun(pgcluster.JobTest, began); run.Repository != 2 {
 		t.Errorf("the test of repository %d has succeeded", run.Repository)
@@ -101,7 +102,7 @@ func TestRepository_outageAndDamage(t *testing.T) {
 	b.writeCredentials("")
 	b.awaitFinding("XPD-D043", true)
 	// A rename is atomic. A recursive removal can fail, because xpd writes to the directory meanwhile.
-	b.must(os.Rename(filepath.Join(b.Dir(), string(b.primary()), "pg", "backup"), filepath.Join(b.Dir(), "removed")))
+	testkit.NoError(b.t, os.Rename(filepath.Join(b.Dir(), string(b.primary()), "pg", "backup"), filepath.Join(b.Dir(), "removed")))
 	fill(34)
 	b.await("second gap", func() bool { out, _ := b.runProgram("pgctl", "", "history"); return strings.Count(out, "WAL gap") > 1 })
 
@@ -129,9 +130,9 @@ func TestDelay(t *testing.T) {
 	b.expect(exitFailed, []string{"switchover", "-y", "--to", "n4"}, "nofailover")
 
 	old := b.primary()
-	b.must(b.KillNode(b.timeoutContext(), old))
+	testkit.NoError(b.t, b.KillNode(b.timeoutContext(), old))
 	b.await("other primary", func() bool { return b.primary() != old })
-	b.must(b.StartNode(old))
+	testkit.NoError(b.t, b.StartNode(old))
 	b.insertOrders("b")
 	b.ready()
 	b.pgctl("restart", "-y", "n4")

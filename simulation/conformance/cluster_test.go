@@ -7,11 +7,11 @@ import (
 	"slices"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/internal/access"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/simulation"
 	"github.com/xpd-platform/xpd/simulation/clustertest"
@@ -40,16 +40,16 @@ func startFixture(t *testing.T) *fixture {
 	f := &fixture{cluster: clustertest.Start(t, localcluster.Options{Secure: true}, "")}
 	var err error
 	f.admin, err = f.cluster.Client()
-	must(t, err)
+	testkit.NoError(t, err)
 	ctx, cancel := context.WithTimeout(t.Context(), longTimeout)
 	defer cancel()
 	f.token, err = f.admin.Access().AddToken(ctx, pgcluster.Holder{Name: "shop", Roles: []string{"assign", "ingest"}})
-	must(t, err)
-	must(t, simulation.Install(ctx, f.admin, []client.Definition{define(button, ""), define(targeted, `country == "DE" && age >= 18`)}))
+	testkit.NoError(t, err)
+	testkit.NoError(t, simulation.Install(ctx, f.admin, []client.Definition{define(button, ""), define(targeted, `country == "DE" && age >= 18`)}))
 	for _, url := range f.cluster.URLs() {
 		node, err := client.NewWith([]string{url}, client.Options{TLS: f.cluster.Trust(), Token: f.token.Token})
-		must(t, err)
-		eventually(t, func(ctx context.Context) error {
+		testkit.NoError(t, err)
+		testkit.AwaitSuccess(t, "the check to pass", func(ctx context.Context) error {
 			treatment, err := node.Treatment(ctx, user("probe"), targeted)
 			if err == nil && treatment.Reason != experiment.ReasonNotEligible && treatment.Reason != experiment.ReasonRuleFailed {
 				err = fmt.Errorf("%s has not loaded the experiments: %s", url, treatment.Reason)
@@ -102,10 +102,10 @@ func startEdge(t *testing.T, cluster *localcluster.Cluster, flags ...string) *ed
 		Program: clustertest.Program(t, "xpd"), Servers: cluster.URLs(), CAFile: cluster.CAFile(),
 		TokenFile: cluster.TokenFile(access.RoleAssign, access.RoleIngest), Dir: t.TempDir(), Flags: flags, Log: t.Output(),
 	})
-	must(t, err)
+	testkit.NoError(t, err)
 	t.Cleanup(edge.Kill)
 	_, err = edge.Await(ctx, edgeproc.Status.IsIdle)
-	must(t, err)
+	testkit.NoError(t, err)
 	return edge
 }
 
@@ -115,7 +115,7 @@ func (f *fixture) newUser() string { return fmt.Sprint("user-", f.lastID.Add(1))
 // purchases. It returns the purchases.
 func (f *fixture) expectStored(t *testing.T, id any, treatment string, purchases int) (events []client.Event) {
 	t.Helper()
-	eventually(t, func(ctx context.Context) error {
+	testkit.AwaitSuccess(t, "the check to pass", func(ctx context.Context) error {
 		history, err := f.admin.UnitHistory(ctx, user(id))
 		if err != nil {
 			return err
@@ -130,25 +130,4 @@ func (f *fixture) expectStored(t *testing.T, id any, treatment string, purchases
 		return nil
 	})
 	return events
-}
-
-// eventually polls until check succeeds.
-func eventually(t *testing.T, check func(context.Context) error) {
-	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), longTimeout)
-	defer cancel()
-	for err := check(ctx); err != nil; err = check(ctx) {
-		select {
-		case <-ctx.Done():
-			t.Fatal(err)
-		case <-time.After(200 * time.Millisecond):
-		}
-	}
-}
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }

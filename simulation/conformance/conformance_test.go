@@ -10,6 +10,7 @@ import (
 
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/simulation/localcluster"
 )
@@ -40,7 +41,7 @@ func testErasure(t *testing.T, f *fixture) {
 			flush(t, d, 0)
 			f.expectStored(t, id, treatment, 0)
 			f.erase(t, id)
-			eventually(t, func(ctx context.Context) error { // Nodes and edges learn of the erasure after a moment.
+			testkit.AwaitSuccess(t, "the check to pass", func(ctx context.Context) error { // Nodes and edges learn of the erasure after a moment.
 				show(t, d, id)
 				d.execute(command{Op: "flush"})
 				history, err := f.admin.UnitHistory(ctx, user(id))
@@ -56,12 +57,12 @@ func testErasure(t *testing.T, f *fixture) {
 func (f *fixture) erase(t *testing.T, id string) {
 	t.Helper()
 	request, err := http.NewRequestWithContext(t.Context(), http.MethodDelete, f.cluster.URLs()[0]+"/v1/units/user/"+id, nil)
-	must(t, err)
+	testkit.NoError(t, err)
 	request.Header.Set("Authorization", "Bearer "+f.cluster.Token())
 	transport := client.NewTransport(f.cluster.Trust())
 	defer transport.CloseIdleConnections()
 	response, err := transport.RoundTrip(request)
-	must(t, err)
+	testkit.NoError(t, err)
 	defer response.Body.Close()
 	if response.StatusCode != http.StatusOK {
 		t.Fatalf("the erasure of %s returned %s", id, response.Status)
@@ -77,9 +78,9 @@ func testOutage(t *testing.T, f *fixture) {
 		ids[i] = fmt.Sprint("staff-", i)
 	}
 	_, err := f.admin.Targets().PutSegment(t.Context(), experiment.Segment{Key: "staff"}, 0)
-	must(t, err)
+	testkit.NoError(t, err)
 	_, err = f.admin.Targets().ListUnits(t.Context(), "staff", "user", ids)
-	must(t, err)
+	testkit.NoError(t, err)
 	flag := scenario{fixture: f}.putFlag(t, `"default": "default", "rules": [{"when": "segment('staff')", "value": "staff"}]`)
 	var apps []scenario
 	for _, language := range languages {
@@ -87,7 +88,7 @@ func testOutage(t *testing.T, f *fixture) {
 		s.awaitValue(t, command{User: ids[0], Flag: flag}, `"fallback"`, `"staff"`)
 		apps = append(apps, s)
 	}
-	must(t, f.cluster.KillNode(t.Context(), findPrimary(t, f)))
+	testkit.NoError(t, f.cluster.KillNode(t.Context(), findPrimary(t, f)))
 	for _, s := range apps {
 		if r := s.app.execute(command{Op: "value", User: f.newUser(), Flag: flag, Fallback: `"fallback"`}); r.Value != `"fallback"` || r.Error != "" {
 			t.Errorf("%s got %+v, want the fallback without an error", s.language, r)
@@ -133,11 +134,11 @@ func testHungNode(t *testing.T, f *fixture) {
 	resume()
 	ctx, cancel := context.WithTimeout(t.Context(), 2*longTimeout)
 	defer cancel()
-	must(t, f.cluster.WaitReady(ctx))
+	testkit.NoError(t, f.cluster.WaitReady(ctx))
 	for id, d := range stranded {
 		flush(t, d, 0)
 		history, err := f.admin.UnitHistory(ctx, user(id))
-		must(t, err)
+		testkit.NoError(t, err)
 		if len(history.Events) != 1 || len(history.Assignments) > 0 && history.Assignments[0].ExposedAt != nil {
 			t.Errorf("want one purchase and no exposure, got %+v", history)
 		}
@@ -180,7 +181,7 @@ func visitDuringFault(t *testing.T, f *fixture, victim pgcluster.NodeID, inject 
 	err := inject()
 	injected.Store(true)
 	finished.Wait()
-	must(t, err)
+	testkit.NoError(t, err)
 	for i, d := range drivers {
 		flush(t, d, 0)
 		for id, treatment := range seen[i] {
@@ -194,7 +195,7 @@ func visitDuringFault(t *testing.T, f *fixture, victim pgcluster.NodeID, inject 
 
 func findPrimary(t *testing.T, f *fixture) (primary pgcluster.NodeID) {
 	t.Helper()
-	eventually(t, func(ctx context.Context) (err error) {
+	testkit.AwaitSuccess(t, "the check to pass", func(ctx context.Context) (err error) {
 		primary, err = f.cluster.Primary(ctx)
 		return err
 	})

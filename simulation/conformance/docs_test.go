@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/simulation"
 	"github.com/xpd-platform/xpd/simulation/clustertest"
 	"github.com/xpd-platform/xpd/simulation/localcluster"
@@ -24,12 +25,12 @@ import (
 func TestPages(t *testing.T) {
 	cluster := clustertest.Start(t, localcluster.Options{}, "")
 	api, err := cluster.Client()
-	must(t, err)
-	must(t, simulation.Install(t.Context(), api, simulation.Samples()))
+	testkit.NoError(t, err)
+	testkit.NoError(t, simulation.Install(t.Context(), api, simulation.Samples()))
 	addresses := []string{"http://127.0.0.1:8310", startEdge(t, cluster).URL}
 	for i, url := range cluster.URLs() {
 		addresses = append(addresses, fmt.Sprint("localhost:", 8301+i), strings.TrimPrefix(url, "http://"))
-		eventually(t, func(ctx context.Context) error { return checkServesSample(ctx, url) })
+		testkit.AwaitSuccess(t, "the check to pass", func(ctx context.Context) error { return checkServesSample(ctx, url) })
 	}
 	for _, page := range []struct {
 		name   string
@@ -41,7 +42,7 @@ func TestPages(t *testing.T) {
 			if !regexp.MustCompile(`The button is (blue|green)\.`).MatchString(output) || regexp.MustCompile(`(?m)^xpd: `).MatchString(output) {
 				t.Errorf("want a button and no message of the SDK, got:\n%s", output)
 			}
-			eventually(t, func(ctx context.Context) error {
+			testkit.AwaitSuccess(t, "the check to pass", func(ctx context.Context) error {
 				if added := countBuyers(ctx, t, api) - before; added != page.buyers {
 					return fmt.Errorf("the report has %d more buyers, want %d; output:\n%s", added, page.buyers, output)
 				}
@@ -66,7 +67,7 @@ func checkServesSample(ctx context.Context, url string) error {
 func countBuyers(ctx context.Context, t *testing.T, api *client.Client) (buyers int64) {
 	t.Helper()
 	report, err := api.Report(ctx, "checkout_button")
-	must(t, err)
+	testkit.NoError(t, err)
 	for _, r := range report.Metrics[0].Results {
 		buyers += r.Converted
 	}
@@ -83,12 +84,12 @@ var (
 func runPage(t *testing.T, name string, addresses *strings.Replacer) string {
 	t.Helper()
 	page, err := os.ReadFile("../../docs/sdks/" + name + ".md")
-	must(t, err)
+	testkit.NoError(t, err)
 	checkout, err := filepath.Abs("../..")
-	must(t, err)
+	testkit.NoError(t, err)
 	dir := filepath.Join(t.TempDir(), "shop")
-	must(t, os.Mkdir(dir, 0o700))
-	must(t, os.Symlink(checkout, filepath.Join(dir, "../xpd")))
+	testkit.NoError(t, os.Mkdir(dir, 0o700))
+	testkit.NoError(t, os.Symlink(checkout, filepath.Join(dir, "../xpd")))
 
 	var script strings.Builder
 	var files []string
@@ -100,7 +101,7 @@ func runPage(t *testing.T, name string, addresses *strings.Replacer) string {
 			t.Fatalf("the first line of this example does not name its file:\n%s", block[2])
 		default:
 			files = append(files, file[1])
-			must(t, os.WriteFile(filepath.Join(dir, file[1]), []byte(block[2]), 0o600))
+			testkit.NoError(t, os.WriteFile(filepath.Join(dir, file[1]), []byte(block[2]), 0o600))
 		}
 	}
 	for _, file := range files {

@@ -17,6 +17,7 @@ import (
 
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/testkit"
 )
 
 // longTimeout is the timeout of everything that is expected to succeed.
@@ -103,12 +104,12 @@ func startDriverProcess(t *testing.T, c config, program string, args ...string) 
 	cmd := exec.CommandContext(t.Context(), program, args...)
 	cmd.Env, cmd.Stderr = append(os.Environ(), "PYTHONPATH=../../sdk/python", "PYTHONUTF8=1"), t.Output()
 	stdin, err := cmd.StdinPipe()
-	must(t, err)
+	testkit.NoError(t, err)
 	stdout, err := cmd.StdoutPipe()
-	must(t, err)
-	must(t, cmd.Start())
+	testkit.NoError(t, err)
+	testkit.NoError(t, cmd.Start())
 	commands, results := json.NewEncoder(stdin), json.NewDecoder(stdout)
-	must(t, commands.Encode(c))
+	testkit.NoError(t, commands.Encode(c))
 	return driver{
 		execute: func(c command) (r result) {
 			if err := errors.Join(commands.Encode(c), results.Decode(&r)); err != nil {
@@ -129,7 +130,7 @@ type goDriver struct {
 func startGoDriver(t *testing.T, c config) driver {
 	t.Helper()
 	api, err := client.NewWith(c.Addresses, client.Options{Token: c.Token, TLS: c.trust, GiveUp: time.Duration(c.TimeoutMS) * time.Millisecond})
-	must(t, err)
+	testkit.NoError(t, err)
 	logger := slog.New(slog.NewTextHandler(t.Output(), nil))
 	d := &goDriver{client: api, recorder: client.NewRecorder(api, client.RecorderOptions{Logger: logger})}
 	return driver{

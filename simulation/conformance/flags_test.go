@@ -16,6 +16,7 @@ import (
 	"github.com/xpd-platform/xpd/client/local"
 	"github.com/xpd-platform/xpd/client/local/provider"
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/simulation"
 	"github.com/xpd-platform/xpd/simulation/clustertest"
@@ -35,7 +36,7 @@ func startFlagApps(t *testing.T, f *fixture, nodeURL string) flagApps {
 	for name, p := range map[string]openfeature.FeatureProvider{
 		"node": ofrep.NewProvider(nodeURL), "edge": ofrep.NewProvider(startEdge(t, f.cluster).URL), "local": inProcess,
 	} {
-		must(t, openfeature.SetNamedProviderAndWait(t.Name()+name, p))
+		testkit.NoError(t, openfeature.SetNamedProviderAndWait(t.Name()+name, p))
 		apps[name] = openfeature.NewClient(t.Name() + name)
 	}
 	return apps
@@ -60,7 +61,7 @@ func (apps flagApps) readColors(ctx context.Context, country string) (map[string
 // awaitColors waits until the users of a country consistently get exactly the given colors, which must be sorted.
 func (apps flagApps) awaitColors(t *testing.T, country string, colors ...string) (users map[string][]int) {
 	t.Helper()
-	eventually(t, func(ctx context.Context) (err error) {
+	testkit.AwaitSuccess(t, "the check to pass", func(ctx context.Context) (err error) {
 		previous := users
 		if users, err = apps.readColors(ctx, country); err != nil {
 			return err
@@ -79,10 +80,10 @@ func TestFlagLifeCycle(t *testing.T) { //nolint:paralleltest // one cluster at a
 	defer cancel()
 	var err error
 	f.admin, err = f.cluster.Client()
-	must(t, err)
+	testkit.NoError(t, err)
 	succeed := func(_ any, err error) {
 		t.Helper()
-		must(t, err)
+		testkit.NoError(t, err)
 	}
 	primary, members, flags := findPrimary(t, f), f.cluster.Members(), f.admin.Flags()
 	i := slices.IndexFunc(members, func(m pgcluster.Member) bool { return m.ID == primary })
@@ -100,7 +101,7 @@ func TestFlagLifeCycle(t *testing.T) { //nolint:paralleltest // one cluster at a
 	apps.awaitColors(t, "AT", "red")
 	apps.awaitColors(t, "DE", "gray")
 	for name, app := range apps {
-		eventually(t, func(ctx context.Context) error {
+		testkit.AwaitSuccess(t, "the check to pass", func(ctx context.Context) error {
 			if got := app.Int(ctx, "limit", -1, openfeature.NewEvaluationContext("bot", nil)); got != 0 {
 				return fmt.Errorf("%s: a listed user has the limit %d", name, got)
 			}
@@ -109,13 +110,13 @@ func TestFlagLifeCycle(t *testing.T) { //nolint:paralleltest // one cluster at a
 	}
 
 	t.Log("An experiment overrides the flag.")
-	must(t, simulation.Install(ctx, f.admin, []client.Definition{define(button, `country == "DE"`)}))
+	testkit.NoError(t, simulation.Install(ctx, f.admin, []client.Definition{define(button, `country == "DE"`)}))
 	assigned := apps.awaitColors(t, "DE", "blue", "green")
 	f.expectStored(t, fmt.Sprint("DE", assigned["green"][0]), "green", 0)
 
 	t.Log("The experiment's kill switch does not pass its users to a later rule, and a rule above the experiment excludes them.")
 	color, err := flags.Get(ctx, "color")
-	must(t, err)
+	testkit.NoError(t, err)
 	position := experiment.FlagRule{Experiment: button}
 	setRules := func(rules ...experiment.FlagRule) {
 		t.Helper()
@@ -140,8 +141,8 @@ func TestFlagLifeCycle(t *testing.T) { //nolint:paralleltest // one cluster at a
 	firstStep := apps.awaitColors(t, "DE", "gray", "green")
 
 	t.Log("Flags work while the cluster has no primary.")
-	must(t, f.cluster.KillNode(ctx, standby))
-	must(t, f.cluster.KillNode(ctx, primary))
+	testkit.NoError(t, f.cluster.KillNode(ctx, standby))
+	testkit.NoError(t, f.cluster.KillNode(ctx, primary))
 	if got, err := apps.readColors(ctx, "DE"); err != nil || !maps.EqualFunc(got, firstStep, slices.Equal) {
 		t.Errorf("during the outage, got %v, %v; want %v", got, err, firstStep)
 	}
@@ -153,10 +154,10 @@ func TestFlagLifeCycle(t *testing.T) { //nolint:paralleltest // one cluster at a
 			}
 		}
 	}
-	must(t, f.cluster.StartNode(standby))
+	testkit.NoError(t, f.cluster.StartNode(standby))
 
 	t.Log("After the failover, a scheduled step completes the rollout, and a rollback restores the first step.")
-	eventually(t, func(ctx context.Context) error {
+	testkit.AwaitSuccess(t, "the check to pass", func(ctx context.Context) error {
 		_, err := flags.Ship(ctx, button, "green", experiment.Rollout{Schedule: []experiment.RolloutStep{{At: time.Now().Add(2 * time.Second), Percent: 100}}}, 0)
 		return err
 	})
@@ -175,7 +176,7 @@ func TestFlagLifeCycle(t *testing.T) { //nolint:paralleltest // one cluster at a
 		t.Errorf("want a stale flag and a stale experiment, got %+v, %v", list, err)
 	}
 	succeed(f.admin.MoveExperiment(ctx, button, client.Archive, 0))
-	must(t, flags.Delete(ctx, "color", true))
+	testkit.NoError(t, flags.Delete(ctx, "color", true))
 	apps.awaitColors(t, "DE", "fallback")
 }
 
@@ -185,11 +186,11 @@ func (s scenario) testFlag(t *testing.T) {
 	key := "flag." + s.newUser()
 	rules := []experiment.FlagRule{{When: `country == "DE"`, Value: experiment.StringValue("red")}}
 	_, err := s.admin.Flags().Put(t.Context(), experiment.FlagDefinition{Key: key, Default: experiment.StringValue("gray"), Rules: rules}, 0)
-	must(t, err)
+	testkit.NoError(t, err)
 	read := func(flag, country string) string {
 		return s.app.execute(command{Op: "flag", User: key, Flag: flag, Attributes: map[string]any{"country": country}}).Color
 	}
-	eventually(t, func(ctx context.Context) error {
+	testkit.AwaitSuccess(t, "the check to pass", func(ctx context.Context) error {
 		got := []string{read(key, "DE"), read(key, "FR"), read("missing", "DE")}
 		stored, err := s.admin.Flags().Get(ctx, key)
 		if err == nil && (!slices.Equal(got, []string{"red", "gray", "default"}) || stored.EvaluatedAt.IsZero()) {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/testkit"
 )
 
 // scenario is the context of one scenario: a new application that uses the SDK of one language.
@@ -64,7 +65,7 @@ func (s scenario) testPurchase(t *testing.T) {
 		"city": experiment.StringValue("Köln"), "items": experiment.IntValue(3), "gift": experiment.BoolValue(true),
 	}
 	buy(t, s.app, id, purchase{OrderID: "A-17", Properties: properties})
-	must(t, s.app.close())
+	testkit.NoError(t, s.app.close())
 	e := s.expectStored(t, id, treatment, 1)[0]
 	if e.Type != "purchase" || e.OrderID != "A-17" || *e.ItemsTotal != 1999 || e.Currency != "EUR" || !maps.Equal(e.Properties, properties) {
 		t.Errorf("the stored purchase is %+v", e)
@@ -79,7 +80,7 @@ func (s scenario) testExposureOnDemand(t *testing.T) {
 	flush(t, s.app, 0)
 	s.expectStored(t, exposed, treatment, 0)
 	history, err := s.admin.UnitHistory(t.Context(), user(unexposed))
-	must(t, err)
+	testkit.NoError(t, err)
 	if len(history.Assignments) != 1 || history.Assignments[0].ExposedAt != nil {
 		t.Errorf("want an assignment without an exposure, got %+v", history)
 	}
@@ -167,7 +168,7 @@ func (s scenario) testIdentityMerging(t *testing.T) {
 		if r := s.app.execute(command{Op: "alias", User: anonymous, Account: account}); !r.OK {
 			t.Fatalf("the merge failed: %+v", r)
 		}
-		eventually(t, func(context.Context) error { // Other nodes learn of the merge within half a second.
+		testkit.AwaitSuccess(t, "the check to pass", func(context.Context) error { // Other nodes learn of the merge within half a second.
 			if r := s.app.execute(command{Op: "treatment", User: account, Experiment: button}); r.Treatment != treatment {
 				return fmt.Errorf("the anonymous ID has %q, but the account got %+v", treatment, r)
 			}
@@ -231,7 +232,7 @@ func (s scenario) testEmbedding(t *testing.T) {
 		Treatments []client.Treatment          `json:"treatments"`
 		Values     map[string]experiment.Value `json:"values"`
 	}
-	must(t, json.Unmarshal([]byte(match[1]), &got))
+	testkit.NoError(t, json.Unmarshal([]byte(match[1]), &got))
 	answer := client.Answer{Treatments: got.Treatments, Values: got.Values}
 	embedded := answer.Treatment(button)
 	isAssigned := embedded.Treatment == treatment && embedded.Reason == experiment.ReasonAssigned && embedded.Run == 1

@@ -9,6 +9,7 @@ import (
 
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/simulation"
 )
 
@@ -16,9 +17,9 @@ import (
 func (s scenario) putFlag(t *testing.T, members string) string {
 	t.Helper()
 	d := experiment.FlagDefinition{Key: "flag." + s.newUser()}
-	must(t, json.Unmarshal([]byte("{"+members+"}"), &d))
+	testkit.NoError(t, json.Unmarshal([]byte("{"+members+"}"), &d))
 	_, err := s.admin.Flags().Put(t.Context(), d, 0)
-	must(t, err)
+	testkit.NoError(t, err)
 	return d.Key
 }
 
@@ -26,7 +27,7 @@ func (s scenario) putFlag(t *testing.T, members string) string {
 func (s scenario) awaitValue(t *testing.T, c command, fallback, want string) {
 	t.Helper()
 	c.Op, c.Fallback = "value", fallback
-	eventually(t, func(context.Context) error {
+	testkit.AwaitSuccess(t, "the check to pass", func(context.Context) error {
 		r := s.app.execute(c)
 		var got, wanted experiment.Value
 		if got.UnmarshalJSON([]byte(r.Value)) != nil || wanted.UnmarshalJSON([]byte(want)) != nil || got != wanted {
@@ -80,11 +81,11 @@ func (s scenario) testFallbackIsNoExposure(t *testing.T) {
 	key := strings.TrimPrefix(flag, "flag.")
 	d := define(key, "")
 	value, err := experiment.JSONValue([]string{"tested"})
-	must(t, err)
+	testkit.NoError(t, err)
 	for i := range d.Treatments {
 		d.Treatments[i].Values = map[string]experiment.Value{flag: value}
 	}
-	must(t, simulation.Install(t.Context(), s.admin, []client.Definition{d}))
+	testkit.NoError(t, simulation.Install(t.Context(), s.admin, []client.Definition{d}))
 	exposed, unexposed := s.newUser(), s.newUser()
 	s.awaitValue(t, command{User: exposed, Flag: flag}, `[]`, `["tested"]`)
 	s.awaitValue(t, command{User: unexposed, Flag: flag}, `false`, `false`)
@@ -94,7 +95,7 @@ func (s scenario) testFallbackIsNoExposure(t *testing.T) {
 	flush(t, s.app, 0)
 	s.expectStored(t, last, treatment, 0) // An edge has now delivered the earlier exposures too.
 	for id, want := range map[string]bool{exposed: true, unexposed: false} {
-		eventually(t, func(ctx context.Context) error {
+		testkit.AwaitSuccess(t, "the check to pass", func(ctx context.Context) error {
 			history, err := s.admin.UnitHistory(ctx, user(id))
 			if err == nil && (len(history.Assignments) != 1 || (history.Assignments[0].ExposedAt != nil) != want) {
 				err = fmt.Errorf("want one assignment with exposed = %t, got %+v", want, history)

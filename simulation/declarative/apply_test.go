@@ -17,6 +17,7 @@ import (
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/internal/access"
 	"github.com/xpd-platform/xpd/internal/poll"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/pgcluster/spec"
 	"github.com/xpd-platform/xpd/simulation/localcluster"
@@ -82,7 +83,7 @@ func testExample(f fixture) {
 		f.awaitLogin(m.ID, "shop", "postgres", noRule)
 		for _, name := range []string{"xpd.log", "pg/log/postgres.log"} {
 			log, err := os.ReadFile(filepath.Join(f.Dir(), string(m.ID), name))
-			f.must(err)
+			testkit.NoError(f.t, err)
 			if strings.Contains(string(log), "SECRET") || strings.Contains(string(log), "SCRAM-SHA-256$") {
 				f.t.Errorf("%s of %s contains a password or a verifier", name, m.ID)
 			}
@@ -97,7 +98,7 @@ func testLimits(f fixture) {
 	primary := f.findPrimary()
 	for range 2 {
 		conn, err := f.connect(primary, "reports", "shop")
-		f.must(err)
+		testkit.NoError(f.t, err)
 		defer conn.Close(f.newContext())
 	}
 	f.awaitLogin(primary, "reports", "shop", "too many connections for role")
@@ -114,7 +115,7 @@ func testExportAndDrop(f fixture) {
 	f.apply(drop, "-y", 4, "- DROP database shop", "--allow-drop", "Nothing was changed")
 
 	api, err := f.NodeClient(f.findPrimary(), access.RoleDBA)
-	f.must(err)
+	testkit.NoError(f.t, err)
 	objects := spec.Objects{Databases: map[string]spec.Database{"shop": {State: spec.Absent}}}
 	for want, q := range map[string]client.ObjectsRequest{
 		"requires allow_drop":      {Objects: objects},
@@ -143,9 +144,9 @@ func testAnsible(f fixture) {
 		"xpd_keys_file": map[string]string{"path": filepath.Join(f.Dir(), "keys"), "owner": strconv.Itoa(os.Getuid()), "group": strconv.Itoa(os.Getgid())},
 		"xpd_keys":      map[string]string{"crm.password": password}, "file": "crm.yaml",
 	})
-	f.must(err)
+	testkit.NoError(f.t, err)
 	collection, err := filepath.Abs("../../ansible")
-	f.must(err)
+	testkit.NoError(f.t, err)
 	f.writeFile("hosts", "[xpd]\nn1 ansible_host=127.0.0.1\n")
 	play := func(limit, flag string, texts ...string) {
 		f.writeFile("crm.yaml", "roles:\n  crm: {password_credential: crm.password, member_of: [readers], connection_limit: "+limit+"}\n")
@@ -160,12 +161,12 @@ func testAnsible(f fixture) {
 }
 
 func testFailover(f fixture) {
-	f.must(f.WaitReady(f.newContext()))
+	testkit.NoError(f.t, f.WaitReady(f.newContext()))
 	old := f.findPrimary()
 	f.apply("roles: {late: {password_credential: shop.password, member_of: [readers]}}", "-y", 0)
-	f.must(f.KillNode(f.newContext(), old))
+	testkit.NoError(f.t, f.KillNode(f.newContext(), old))
 	for _, m := range f.Members() {
-		f.await(string(m.ID)+" knows the new primary", func() bool {
+		testkit.Await(f.t, string(m.ID)+" knows the new primary", func() bool {
 			if m.ID == old {
 				return true
 			}
@@ -184,8 +185,8 @@ func testFailover(f fixture) {
 	f.apply(swedish, "-y", 4, string(old)+" could not validate", "Nothing was changed")
 	f.apply(swedish, "-y --skip-unreachable", 0, string(old)+" could not validate", "Made 1 change.")
 	f.pgctl("settings set work_mem=12MB", 0, string(old)+" is unreachable")
-	f.must(f.StartNode(old))
-	f.must(f.WaitReady(f.newContext()))
+	testkit.NoError(f.t, f.StartNode(old))
+	testkit.NoError(f.t, f.WaitReady(f.newContext()))
 	f.awaitLogin(old, "shop", "postgres", "")
 	f.awaitLogin(old, "late", "shop", noRule)
 }
@@ -207,12 +208,12 @@ func TestHBA(t *testing.T) { //nolint:paralleltest // one cluster at a time
 	f.pgctl("hba add -y --position 1 host all all all reject", 0, "rule 2: the rule has no effect")
 
 	f.pgctl("restart --all -y", 0)
-	f.must(f.WaitReady(f.newContext()))
+	testkit.NoError(f.t, f.WaitReady(f.newContext()))
 	f.apply(versionedLocale, "--dry-run", 1, "+ database crm")
 	f.simulateOtherGlibc()
 	added, err := f.AddNode(f.newContext(), localcluster.Newcomer{})
-	f.must(err)
-	f.must(f.WaitReady(f.newContext()))
+	testkit.NoError(f.t, err)
+	testkit.NoError(f.t, f.WaitReady(f.newContext()))
 	testOtherGlibc(f, added)
 	for _, id := range []pgcluster.NodeID{"n1", "n2", added} {
 		f.awaitLogin(id, "shop", "postgres", "pg_hba.conf rejects connection")
@@ -229,18 +230,18 @@ func testUnreplicatedCommit(f fixture) {
 	defer cancel()
 	primary := f.findPrimary()
 	admin, err := f.Admin(ctx, primary)
-	f.must(err)
+	testkit.NoError(f.t, err)
 	defer admin.Close(f.newContext())
 	for _, m := range f.Members() {
 		if m.ID == primary || !m.Data() {
 			continue
 		}
 		standby, err := f.Admin(ctx, m.ID)
-		f.must(err)
+		testkit.NoError(f.t, err)
 		var pid int
-		f.await("the standby streams", func() bool { return standby.QueryRow(ctx, "SELECT pid FROM pg_stat_wal_receiver").Scan(&pid) == nil })
-		f.must(standby.Close(ctx))
-		f.must(syscall.Kill(pid, syscall.SIGSTOP))
+		testkit.Await(f.t, "the standby streams", func() bool { return standby.QueryRow(ctx, "SELECT pid FROM pg_stat_wal_receiver").Scan(&pid) == nil })
+		testkit.NoError(f.t, standby.Close(ctx))
+		testkit.NoError(f.t, syscall.Kill(pid, syscall.SIGSTOP))
 		defer func() { _ = syscall.Kill(pid, syscall.SIGCONT) }()
 	}
 	var wg sync.WaitGroup

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/xpd-platform/xpd/internal/pgtest"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/simulation/clustertest"
 )
@@ -40,7 +41,7 @@ func testDefaultLocale(f fixture) {
 	f.psql("-U shop", "SELECT 'sorted=' || ('apple' < 'Zebra')", 0, "sorted=true")
 	f.apply("databases: {plain: {}}", "--dry-run", 1, "+ database plain: encoding UTF8, lc_collate C", "the new database plain gets the locale C")
 	f.psql("", "CREATE DATABASE plain", 0)
-	f.await("doctor names only the database with the default locale", func() bool {
+	testkit.Await(f.t, "doctor names only the database with the default locale", func() bool {
 		out, _ := f.newCommand(clustertest.Program(f.t, "pgctl"), "doctor", "--json").Output() // The exit code depends on the host's disk.
 		return strings.Contains(string(out), `before \"apple\": plain"`)
 	})
@@ -54,7 +55,7 @@ const versionedLocale = "databases: {crm: {locale: C_XX.UTF-8}}"
 // simulateOtherGlibc makes the nodes that start from now on report another version of glibc.
 func (f fixture) simulateOtherGlibc() {
 	dir := pgtest.Dir(f.t)
-	f.must(os.WriteFile(filepath.Join(dir, "getconf"), []byte("#!/bin/sh\necho glibc 2.17\n"), 0o755))
+	testkit.NoError(f.t, os.WriteFile(filepath.Join(dir, "getconf"), []byte("#!/bin/sh\necho glibc 2.17\n"), 0o755))
 	f.t.Setenv("PATH", dir+":"+os.Getenv("PATH"))
 }
 

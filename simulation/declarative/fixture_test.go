@@ -8,11 +8,10 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/xpd-platform/xpd/internal/poll"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/simulation/clustertest"
 	"github.com/xpd-platform/xpd/simulation/faulttest"
@@ -33,24 +32,10 @@ func startFixture(t *testing.T, o localcluster.Options) fixture {
 	return fixture{clustertest.Start(t, o, "shop.password = "+password+"\nreports.password = "+password), t, t.TempDir()}
 }
 
-func (f fixture) must(err error) {
-	f.t.Helper()
-	if err != nil {
-		f.t.Fatal(err)
-	}
-}
-
 func (f fixture) newContext() context.Context {
 	ctx, cancel := context.WithTimeout(f.t.Context(), faulttest.Patience)
 	f.t.Cleanup(cancel)
 	return ctx
-}
-
-func (f fixture) await(event string, happened func() bool) {
-	f.t.Helper()
-	if err := poll.Until(f.newContext(), 50*time.Millisecond, func(context.Context) (bool, error) { return happened(), nil }); err != nil {
-		f.t.Fatalf("waiting until %s: %v", event, err)
-	}
 }
 
 func (f fixture) newCommand(program string, args ...string) *exec.Cmd {
@@ -87,7 +72,7 @@ func (f fixture) psql(flags, sql string, code int, texts ...string) {
 
 func (f fixture) writeFile(name, text string) {
 	f.t.Helper()
-	f.must(os.WriteFile(filepath.Join(f.dir, name), []byte(text), 0o600))
+	testkit.NoError(f.t, os.WriteFile(filepath.Join(f.dir, name), []byte(text), 0o600))
 }
 
 func (f fixture) apply(file, flags string, code int, texts ...string) {
@@ -99,7 +84,7 @@ func (f fixture) apply(file, flags string, code int, texts ...string) {
 func (f fixture) findPrimary() pgcluster.NodeID {
 	f.t.Helper()
 	id, err := f.Primary(f.newContext())
-	f.must(err)
+	testkit.NoError(f.t, err)
 	return id
 }
 
@@ -107,7 +92,7 @@ func (f fixture) connect(id pgcluster.NodeID, user, database string) (*pgx.Conn,
 	for _, m := range f.Members() {
 		if m.ID == id {
 			config, err := pgx.ParseConfig(fmt.Sprintf("postgresql://%s@%s/%s", user, m.PGAddr(), database))
-			f.must(err)
+			testkit.NoError(f.t, err)
 			config.Password = password
 			return pgx.ConnectConfig(f.newContext(), config)
 		}
@@ -118,12 +103,12 @@ func (f fixture) connect(id pgcluster.NodeID, user, database string) (*pgx.Conn,
 // awaitLogin waits until a login on a node succeeds or, if refusal is not empty, fails with that text.
 func (f fixture) awaitLogin(id pgcluster.NodeID, user, database, refusal string) {
 	f.t.Helper()
-	f.await(fmt.Sprintf("the login of %s to %s on %s has the error %q", user, database, id, refusal), func() bool {
+	testkit.Await(f.t, fmt.Sprintf("the login of %s to %s on %s has the error %q", user, database, id, refusal), func() bool {
 		conn, err := f.connect(id, user, database)
 		if err != nil {
 			return refusal != "" && strings.Contains(err.Error(), refusal)
 		}
-		f.must(conn.Close(f.newContext()))
+		testkit.NoError(f.t, conn.Close(f.newContext()))
 		return refusal == ""
 	})
 }
@@ -131,7 +116,7 @@ func (f fixture) awaitLogin(id pgcluster.NodeID, user, database, refusal string)
 // readExample returns the example file of the manual, with its networks replaced by loopback.
 func (f fixture) readExample() string {
 	page, err := os.ReadFile("../../docs/operations/declarative-configuration.md")
-	f.must(err)
+	testkit.NoError(f.t, err)
 	_, example, _ := strings.Cut(string(page), "```yaml")
 	example, _, _ = strings.Cut(example, "```")
 	return strings.NewReplacer("\n   ", "\n", "10.0.1.0/24", "127.0.0.0/8", "10.0.2.0/24", "127.0.0.0/8").Replace(example)[1:]

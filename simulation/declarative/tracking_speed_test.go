@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/simulation/clustertest"
 )
 
@@ -39,7 +40,7 @@ func TestTrackingSpeed(t *testing.T) { //nolint:paralleltest // a benchmark
 	s.psql("--user shop", fmt.Sprintf(ordersPerCommit, backlog), 0)
 	started := time.Now()
 	t.Logf("bytes for each queued row: %d", s.queryNumber("SELECT pg_total_relation_size('xpd.queue')")/backlog)
-	s.await("the backlog is drained", func() bool {
+	testkit.Await(s.t, "the backlog is drained", func() bool {
 		<-time.After(200 * time.Millisecond) // Frequent connections would compete for the CPU.
 		return s.queryNumber("SELECT count(*) FROM (SELECT FROM xpd.queue ORDER BY xact DESC, seq DESC LIMIT 1) q") == 0
 	})
@@ -47,10 +48,10 @@ func TestTrackingSpeed(t *testing.T) { //nolint:paralleltest // a benchmark
 
 	s.writeFile("bulk.sql", fmt.Sprintf(ordersPerCommit, 10))
 	admin, err := s.Admin(s.newContext(), s.findPrimary())
-	s.must(err)
+	testkit.NoError(s.t, err)
 	defer admin.Close(t.Context())
 	_, err = admin.Exec(t.Context(), "BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT pg_current_xact_id()") // blocks vacuum
-	s.must(err)
+	testkit.NoError(s.t, err)
 	started = time.Now()
 	out := s.expect(s.newPgbench("-f", "bulk.sql", "-M", "prepared", "-c", "8", "-R", "500", "-T", "45", dsn), 0)
 	s.awaitEmptyQueue()

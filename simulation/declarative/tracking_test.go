@@ -18,6 +18,7 @@ import (
 	"github.com/xpd-platform/xpd/failover"
 	"github.com/xpd-platform/xpd/internal/pgtest"
 	"github.com/xpd-platform/xpd/internal/poll"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/simulation/clustertest"
 	"github.com/xpd-platform/xpd/simulation/faulttest"
 	"github.com/xpd-platform/xpd/simulation/localcluster"
@@ -61,7 +62,7 @@ func startTrackedShop(t *testing.T) trackedShop {
 	t.Helper()
 	s := trackedShop{fixture: startFixture(t, localcluster.Options{Endpoints: true})}
 	page, err := os.ReadFile("../../docs/sdks/sql.md")
-	s.must(err)
+	testkit.NoError(s.t, err)
 	readBlock := func(language string) string {
 		_, block, _ := strings.Cut(string(page), "```"+language+"\n")
 		block, _, _ = strings.Cut(block, "```")
@@ -70,13 +71,13 @@ func startTrackedShop(t *testing.T) trackedShop {
 	s.apply("roles: {shop: {password_credential: shop.password}}\n"+readBlock("yaml"), "-y", 0, "+ tracking: in database shop")
 	s.psql("--user shop", ordersSQL+readBlock("sql"), 0)
 	s.api, err = s.Client()
-	s.must(err)
+	testkit.NoError(s.t, err)
 	return s
 }
 
 func (s trackedShop) readDSN(flags ...string) string {
 	out, err := s.newCommand(clustertest.Program(s.t, "pgctl"), append([]string{"dsn", "--user=shop", "--database=shop"}, flags...)...).Output()
-	s.must(err)
+	testkit.NoError(s.t, err)
 	return strings.TrimSpace(string(out))
 }
 
@@ -98,27 +99,27 @@ func (s trackedShop) queryNumber(sql string) int64 {
 
 func (s trackedShop) awaitEmptyQueue() {
 	s.t.Helper()
-	s.await("the queue is empty", func() bool { return s.queryNumber("SELECT count(*) FROM xpd.queue") == 0 })
+	testkit.Await(s.t, "the queue is empty", func() bool { return s.queryNumber("SELECT count(*) FROM xpd.queue") == 0 })
 }
 
 // startExperiment assigns all shoppers, and exposes them in SQL.
 func (s trackedShop) startExperiment() {
 	_, err := s.api.CreateLayer(s.newContext(), "shop", "user")
-	s.must(err)
+	testkit.NoError(s.t, err)
 	_, err = s.api.CreateExperiment(s.newContext(), client.Definition{
 		Key: "banner", Layer: "shop", Slots: []client.Slots{{From: 0, To: 10000}},
 		Treatments: []client.Arm{{Key: "a", Weight: 1, Control: true}, {Key: "b", Weight: 1}},
 		Metrics:    []client.Metric{{Key: "revenue", Kind: experiment.MetricSales, Event: "purchase"}},
 	})
-	s.must(err)
+	testkit.NoError(s.t, err)
 	_, err = s.api.MoveExperiment(s.newContext(), "banner", client.Start, 0)
-	s.must(err)
+	testkit.NoError(s.t, err)
 	questions := make([]client.Question, shoppers)
 	for i := range questions {
 		questions[i].Unit.Type, questions[i].Unit.ID = "user", strconv.Itoa(i+1)
 	}
 	_, err = s.api.TreatmentsOfMany(s.newContext(), questions)
-	s.must(err)
+	testkit.NoError(s.t, err)
 	s.psql("--user shop", fmt.Sprintf("SELECT xpd.expose('banner', 'user', i) FROM generate_series(1, %d) i", shoppers), 0)
 }
 
@@ -126,7 +127,7 @@ func (s trackedShop) expectRevenue(want int64) {
 	s.t.Helper()
 	s.awaitEmptyQueue()
 	report, err := s.api.Report(s.newContext(), "banner")
-	s.must(err)
+	testkit.NoError(s.t, err)
 	var cents float64
 	var units int64
 	for _, r := range report.Metrics[0].Results {
@@ -140,7 +141,7 @@ func (s trackedShop) expectRevenue(want int64) {
 // startOrders runs pgbench through the pooled endpoint, and starts pgbench again whenever it has lost its connections.
 func (s trackedShop) startOrders() (stop func()) {
 	_, err := localcluster.WaitEndpoints(s.newContext(), s.Cluster)
-	s.must(err)
+	testkit.NoError(s.t, err)
 	dsn := s.readDSN("--endpoint=pooled")
 	s.writeFile("shop.sql", shopScript)
 	ctx, cancel := context.WithCancel(s.t.Context())
@@ -164,22 +165,22 @@ func TestTracking_revenueEqualsOrders(t *testing.T) { //nolint:paralleltest // o
 	defer stopOrders()
 	const countSQL, revenueSQL = "SELECT count(*) FROM orders", "SELECT (sum(total) * 100)::bigint FROM orders"
 	awaitOrders := func() {
-		s.must(s.WaitReady(s.newContext()))
+		testkit.NoError(s.t, s.WaitReady(s.newContext()))
 		before := s.queryNumber(countSQL)
-		s.await("the shop has taken more orders", func() bool { return s.queryNumber(countSQL) > before+500 })
+		testkit.Await(s.t, "the shop has taken more orders", func() bool { return s.queryNumber(countSQL) > before+500 })
 	}
 	awaitOtherPrimary := func(old failover.Status) {
 		_, err := s.WaitStatus(s.newContext(), "the primary has moved", func(now failover.Status) bool { return now.Epoch > old.Epoch && now.Op == nil })
-		s.must(err)
+		testkit.NoError(s.t, err)
 	}
 	for _, isKill := range []bool{true, false, true} {
 		awaitOrders()
 		status, err := s.Status(s.newContext(), s.findPrimary())
-		s.must(err)
+		testkit.NoError(s.t, err)
 		if isKill {
-			s.must(s.KillNode(s.newContext(), status.Primary))
+			testkit.NoError(s.t, s.KillNode(s.newContext(), status.Primary))
 			awaitOtherPrimary(status)
-			s.must(s.StartNode(status.Primary))
+			testkit.NoError(s.t, s.StartNode(status.Primary))
 		} else {
 			s.pgctl("switchover -y", 0)
 			awaitOtherPrimary(status)
@@ -193,7 +194,7 @@ func TestTracking_revenueEqualsOrders(t *testing.T) { //nolint:paralleltest // o
 
 	// An invalid order is stored, and its event is reported as rejected.
 	s.psql("--user shop", "INSERT INTO orders (total) VALUES (5)", 0)
-	s.await("the metrics show the rejected row", func() bool {
+	testkit.Await(s.t, "the metrics show the rejected row", func() bool {
 		_, text := s.Get(s.newContext(), s.findPrimary(), "/metrics")
 		return strings.Contains(text, `xpd_tracking_rejected_rows{database="shop"} 1`) && strings.Contains(text, "XPD-D111")
 	})

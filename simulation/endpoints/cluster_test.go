@@ -15,7 +15,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/xpd-platform/xpd/failover"
-	"github.com/xpd-platform/xpd/internal/poll"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/simulation/clustertest"
 	"github.com/xpd-platform/xpd/simulation/localcluster"
@@ -36,30 +36,6 @@ const (
 type cluster struct {
 	*localcluster.Cluster
 	status failover.Status // as of the last call of awaitHealthy
-}
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
-// eventually waits until check succeeds.
-func eventually(t *testing.T, description string, check func(context.Context) error) {
-	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
-	defer cancel()
-	var last error
-	if poll.Until(ctx, 50*time.Millisecond, func(ctx context.Context) (bool, error) {
-		err := check(ctx)
-		if last == nil || ctx.Err() == nil {
-			last = err
-		}
-		return err == nil, nil
-	}) != nil {
-		t.Fatalf("timed out waiting until %s: %v", description, last)
-	}
 }
 
 func startCluster(t *testing.T, o localcluster.Options, flags ...string) *cluster {
@@ -84,8 +60,8 @@ func startInNamespaces(t *testing.T, flags ...string) (*cluster, *netns.Network)
 		t.Skip(err)
 	}
 	network, err := netns.New(t.Context(), 3)
-	must(t, err)
-	t.Cleanup(func() { must(t, network.Close()) })
+	testkit.NoError(t, err)
+	t.Cleanup(func() { testkit.NoError(t, network.Close()) })
 	var hosts []localcluster.Host
 	for _, h := range network.Hosts() {
 		hosts = append(hosts, localcluster.Host{Address: h.Address, Command: h.Command()})
@@ -95,7 +71,7 @@ func startInNamespaces(t *testing.T, flags ...string) (*cluster, *netns.Network)
 
 func (c *cluster) awaitHealthy(t *testing.T) {
 	t.Helper()
-	eventually(t, "the cluster and its endpoints are healthy", func(ctx context.Context) (err error) {
+	testkit.AwaitSuccess(t, "the cluster and its endpoints are healthy", func(ctx context.Context) (err error) {
 		if err := c.WaitReady(ctx); err != nil {
 			return err
 		}
@@ -107,7 +83,7 @@ func (c *cluster) awaitHealthy(t *testing.T) {
 // awaitNewEpoch waits until a later primary than that of c.status accepts writes.
 func (c *cluster) awaitNewEpoch(t *testing.T) {
 	t.Helper()
-	eventually(t, "a new epoch has begun", func(ctx context.Context) error {
+	testkit.AwaitSuccess(t, "a new epoch has begun", func(ctx context.Context) error {
 		_, err := c.WaitStatus(ctx, "the primary is open", func(s failover.Status) bool { return s.Epoch > c.status.Epoch && s.Op == nil })
 		return err
 	})
@@ -166,14 +142,14 @@ func (c *cluster) tryPgctl(ctx context.Context, t *testing.T, args ...string) (s
 func (c *cluster) pgctl(t *testing.T, args ...string) string {
 	t.Helper()
 	out, err := c.tryPgctl(t.Context(), t, args...)
-	must(t, err)
+	testkit.NoError(t, err)
 	return out
 }
 
 // awaitOutput waits until a pgctl command prints the text, ignoring line breaks and the exit code.
 func (c *cluster) awaitOutput(t *testing.T, command, text string) {
 	t.Helper()
-	eventually(t, "pgctl "+command+" prints "+text, func(ctx context.Context) error {
+	testkit.AwaitSuccess(t, "pgctl "+command+" prints "+text, func(ctx context.Context) error {
 		if out, _ := c.tryPgctl(ctx, t, command); !strings.Contains(strings.Join(strings.Fields(out), " "), text) {
 			return errors.New(out)
 		}
@@ -183,7 +159,7 @@ func (c *cluster) awaitOutput(t *testing.T, command, text string) {
 
 func (c *cluster) awaitWitnessMetric(t *testing.T, line string) {
 	t.Helper()
-	eventually(t, "the metrics contain "+line, func(ctx context.Context) error {
+	testkit.AwaitSuccess(t, "the metrics contain "+line, func(ctx context.Context) error {
 		if status, text := c.Get(ctx, witness, "/metrics"); !strings.Contains(text, line+"\n") {
 			return fmt.Errorf("status %d, and no such line", status)
 		}
@@ -194,7 +170,7 @@ func (c *cluster) awaitWitnessMetric(t *testing.T, line string) {
 func (c *cluster) execAsAdmin(t *testing.T, id pgcluster.NodeID, statements ...string) {
 	t.Helper()
 	conn, err := c.Admin(t.Context(), id)
-	must(t, err)
+	testkit.NoError(t, err)
 	defer conn.Close(t.Context())
 	execSQL(t, conn, statements...)
 }
@@ -202,7 +178,7 @@ func (c *cluster) execAsAdmin(t *testing.T, id pgcluster.NodeID, statements ...s
 func connect(t *testing.T, dsn string) *pgx.Conn {
 	t.Helper()
 	conn, err := pgx.Connect(t.Context(), dsn)
-	must(t, err)
+	testkit.NoError(t, err)
 	t.Cleanup(func() { conn.Close(context.WithoutCancel(t.Context())) })
 	return conn
 }
@@ -236,5 +212,5 @@ func checkLogin(ctx context.Context, dsn, wantErr string) error {
 
 func awaitLogin(t *testing.T, dsn, wantErr string) {
 	t.Helper()
-	eventually(t, "a login has the expected result", func(ctx context.Context) error { return checkLogin(ctx, dsn, wantErr) })
+	testkit.AwaitSuccess(t, "a login has the expected result", func(ctx context.Context) error { return checkLogin(ctx, dsn, wantErr) })
 }

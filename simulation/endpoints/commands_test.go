@@ -13,13 +13,14 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
 // testChangedDefaults connects as soon as pgctl has exited, as a deployment script does.
 func (c *cluster) testChangedDefaults(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "cluster.yaml")
-	must(t, os.WriteFile(file, []byte("roles:\n  shop:\n    settings: {timezone: Asia/Tokyo, xpd.pool_size: 30, xpd.max_clients: 500}\n"), 0o600))
+	testkit.NoError(t, os.WriteFile(file, []byte("roles:\n  shop:\n    settings: {timezone: Asia/Tokyo, xpd.pool_size: 30, xpd.max_clients: 500}\n"), 0o600))
 	for _, step := range []struct{ command, want string }{
 		{"settings set timezone=America/Lima --yes", "America/Lima"},
 		{"apply --yes -f " + file, "Asia/Tokyo"},
@@ -27,7 +28,7 @@ func (c *cluster) testChangedDefaults(t *testing.T) {
 		c.pgctl(t, strings.Fields(step.command)...)
 		for _, kind := range []pgcluster.EndpointKind{primary, pooled} {
 			var zone string
-			must(t, connect(t, c.shopDSN(witness, kind)).QueryRow(t.Context(), "SHOW timezone", pgx.QueryExecModeExec).Scan(&zone))
+			testkit.NoError(t, connect(t, c.shopDSN(witness, kind)).QueryRow(t.Context(), "SHOW timezone", pgx.QueryExecModeExec).Scan(&zone))
 			if zone != step.want {
 				t.Errorf("after pgctl %s, the %s endpoint has the time zone %s", step.command, kind, zone)
 			}
@@ -53,18 +54,18 @@ func (c *cluster) testPoolCommands(t *testing.T) {
 		t.Fatalf("the pause did not wait for the transaction: %v", <-paused)
 	}
 	execSQL(t, running, "COMMIT")
-	must(t, <-paused)
+	testkit.NoError(t, <-paused)
 	execSQL(t, connect(t, c.shopDSN(witness, primary)), "ALTER TABLE orders ADD note text")
 	c.pgctl(t, "pools", "resume")
-	must(t, <-queried)
+	testkit.NoError(t, <-queried)
 	c.awaitOutput(t, "audit", "pause the pools of shop")
 
 	c.pgctl(t, "pools", "reconnect", "shop")
-	eventually(t, "the pooled endpoint has no server connections", func(ctx context.Context) error {
+	testkit.AwaitSuccess(t, "the pooled endpoint has no server connections", func(ctx context.Context) error {
 		out, err := c.tryPgctl(ctx, t, "pools", "--json")
 		var list client.EndpointPools
-		must(t, err)
-		must(t, json.Unmarshal([]byte(out), &list))
+		testkit.NoError(t, err)
+		testkit.NoError(t, json.Unmarshal([]byte(out), &list))
 		for _, p := range list.Pools {
 			if p.Endpoint == pooled && p.Database == "shop" && (p.IdleServers > 0 || p.PoolSize != 30) {
 				return fmt.Errorf("the pool is %+v", p)
@@ -87,7 +88,7 @@ func (c *cluster) testMigration(t *testing.T) {
 	migrator := connect(t, c.shopDSN(witness, primary))
 	for i, sql := range []string{"CREATE TABLE items AS SELECT 1 AS id", "ALTER TABLE items ADD a int", "ALTER TABLE items ADD b int"} {
 		execSQL(t, migrator, sql)
-		eventually(t, "a new client sees all columns", func(ctx context.Context) error {
+		testkit.AwaitSuccess(t, "a new client sees all columns", func(ctx context.Context) error {
 			conn, err := pgx.Connect(ctx, dsn)
 			if err != nil {
 				return err
@@ -118,10 +119,10 @@ func (c *cluster) testOptions(t *testing.T) {
 		isPrimary := m.ID == c.status.Primary
 		for path, passes := range map[string]bool{"/": isPrimary, "/primary": isPrimary, "/master": isPrimary, "/live": true} {
 			request, err := http.NewRequestWithContext(t.Context(), http.MethodOptions, "http://"+m.HTTPAddr()+path, nil)
-			must(t, err)
+			testkit.NoError(t, err)
 			response, err := http.DefaultClient.Do(request)
-			must(t, err)
-			must(t, response.Body.Close())
+			testkit.NoError(t, err)
+			testkit.NoError(t, response.Body.Close())
 			if want := map[bool]int{true: http.StatusOK, false: http.StatusServiceUnavailable}[passes]; response.StatusCode != want {
 				t.Errorf("OPTIONS %s on %s: status %d, want %d", path, m.ID, response.StatusCode, want)
 			}

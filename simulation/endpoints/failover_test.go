@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/simulation/faulttest"
 	"github.com/xpd-platform/xpd/simulation/localcluster"
@@ -18,7 +19,7 @@ import (
 // timeout makes the result independent of the machine's speed.
 func TestDrivers(t *testing.T) { //nolint:paralleltest // clusters that compete for the CPU miss their deadlines
 	c, network := startInNamespaces(t, "--endpoint-drain=30s")
-	must(t, checkLogin(t.Context(), strings.Replace(c.shopDSN("n1", pooled), "verify-full", "disable", 1), "SSL required"))
+	testkit.NoError(t, checkLogin(t.Context(), strings.Replace(c.shopDSN("n1", pooled), "verify-full", "disable", 1), "SSL required"))
 	writers := slices.Concat(c.startDrivers(t, pooled), c.startDrivers(t, primary))
 	awaitProgress(t, writers)
 	for _, m := range c.Members() {
@@ -39,7 +40,7 @@ func TestDrivers(t *testing.T) { //nolint:paralleltest // clusters that compete 
 	})
 	c.awaitOutput(t, "status", "paused")
 	execSQL(t, open, "INSERT INTO orders VALUES ('open', 2)", "COMMIT")
-	must(t, <-switched)
+	testkit.NoError(t, <-switched)
 	c.awaitHealthy(t)
 	checkNoPooledErrors(t, writers)
 
@@ -49,7 +50,7 @@ func TestDrivers(t *testing.T) { //nolint:paralleltest // clusters that compete 
 	checkNoPooledErrors(t, writers)
 
 	t.Log("crash")
-	must(t, c.KillPostgres(c.status.Primary))
+	testkit.NoError(t, c.KillPostgres(c.status.Primary))
 	c.awaitNewEpoch(t)
 	awaitProgress(t, writers)
 	c.awaitHealthy(t)
@@ -60,11 +61,11 @@ func TestDrivers(t *testing.T) { //nolint:paralleltest // clusters that compete 
 		c.startPgx(t, pooled, c.shopDSN(c.otherNode(), pooled)), c.startPgx(t, primary, c.shopDSN(c.otherNode(), primary)),
 	})
 	awaitProgress(t, survivors)
-	must(t, network.Isolate(t.Context(), c.status.Primary))
+	testkit.NoError(t, network.Isolate(t.Context(), c.status.Primary))
 	c.awaitNewEpoch(t)
 	awaitProgress(t, survivors)
 	awaitLogin(t, c.shopDSN(c.status.Primary, pooled)+"&connect_timeout=1", "connection refused")
-	must(t, network.Heal(t.Context()))
+	testkit.NoError(t, network.Heal(t.Context()))
 	c.awaitHealthy(t)
 	awaitProgress(t, writers)
 	c.checkNothingLost(t, slices.Concat(writers, survivors))
@@ -80,10 +81,10 @@ func TestCertificateRenewal(t *testing.T) { //nolint:paralleltest // see TestDri
 		return connect(t, c.shopDSN("n1", kind)).PgConn().Conn().(*tls.Conn).ConnectionState().PeerCertificates[0]
 	}
 	old := readCertificate(pooled)
-	must(t, c.RenewCertificates(t.Context()))
+	testkit.NoError(t, c.RenewCertificates(t.Context()))
 	for _, kind := range pgcluster.EndpointKinds() {
 		awaitLogin(t, c.shopDSN("n1", kind), "")
-		eventually(t, "the endpoint has the new certificate", func(context.Context) error {
+		testkit.AwaitSuccess(t, "the endpoint has the new certificate", func(context.Context) error {
 			if readCertificate(kind).Equal(old) {
 				return errors.New("the certificate is unchanged")
 			}

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/xpd-platform/xpd/internal/pgtest"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/simulation/faulttest"
 )
 
@@ -20,7 +21,7 @@ func TestWithoutEndpoints(t *testing.T) { //nolint:paralleltest // see TestDrive
 	faulttest.Slow(t)
 	c, network := startInNamespaces(t)
 	page, err := os.ReadFile("../../docs/operations/connecting.md")
-	must(t, err)
+	testkit.NoError(t, err)
 	address := fmt.Sprint("127.0.0.1:", pgtest.FreePorts(t, 1)[0])
 	replacements := []string{"127.0.0.1:6432", address, "default-server", "default-server check-ssl verify required ca-file " + c.CAFile()}
 	for i, m := range c.Members() {
@@ -31,23 +32,23 @@ func TestWithoutEndpoints(t *testing.T) { //nolint:paralleltest // see TestDrive
 		t.Fatalf("the example has other servers than this test replaces:\n%s", example)
 	}
 	config := filepath.Join(t.TempDir(), "haproxy.cfg")
-	must(t, os.WriteFile(config, []byte(strings.NewReplacer(replacements...).Replace(example)), 0o600))
+	testkit.NoError(t, os.WriteFile(config, []byte(strings.NewReplacer(replacements...).Replace(example)), 0o600))
 	haproxy := exec.CommandContext(t.Context(), "/usr/sbin/haproxy", "-db", "-n", "100", "-f", config)
 	haproxy.Stderr = t.Output()
-	must(t, haproxy.Start())
+	testkit.NoError(t, haproxy.Start())
 	runInBackground(t, func() { _ = haproxy.Wait() }) // The end of the test kills HAProxy.
 
 	proxied := []*writer{c.startPgx(t, direct, fmt.Sprintf("postgresql://shop:%s@%s/shop?sslmode=verify-ca&sslrootcert=%s", password, address, c.CAFile()))}
 	writers := slices.Concat(proxied, c.startDrivers(t, direct))
 	awaitProgress(t, writers)
-	must(t, c.KillPostgres(c.status.Primary))
+	testkit.NoError(t, c.KillPostgres(c.status.Primary))
 	c.awaitNewEpoch(t)
 	awaitProgress(t, writers)
 	c.awaitHealthy(t)
-	must(t, network.Isolate(t.Context(), c.status.Primary))
+	testkit.NoError(t, network.Isolate(t.Context(), c.status.Primary))
 	c.awaitNewEpoch(t)
 	awaitProgress(t, proxied)
-	must(t, network.Heal(t.Context()))
+	testkit.NoError(t, network.Heal(t.Context()))
 	c.awaitHealthy(t)
 	c.checkNothingLost(t, writers)
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/simulation/localcluster"
 )
@@ -42,7 +43,7 @@ func (c *cluster) testSessions(t *testing.T) {
 	for _, kind := range pgcluster.EndpointKinds() {
 		var recovering, overTCP bool
 		const sql = "SELECT pg_is_in_recovery(), inet_client_addr() IS NOT NULL"
-		must(t, connect(t, c.shopDSN(witness, kind)).QueryRow(t.Context(), sql, pgx.QueryExecModeExec).Scan(&recovering, &overTCP))
+		testkit.NoError(t, connect(t, c.shopDSN(witness, kind)).QueryRow(t.Context(), sql, pgx.QueryExecModeExec).Scan(&recovering, &overTCP))
 		if recovering != (kind == standby) || !overTCP {
 			t.Errorf("%s endpoint: in recovery %t, over TCP %t", kind, recovering, overTCP)
 		}
@@ -50,11 +51,11 @@ func (c *cluster) testSessions(t *testing.T) {
 	first := connect(t, c.shopDSN(witness, primary))
 	execSQL(t, first, "CREATE TEMP TABLE cart ()", "LISTEN news", "SELECT pg_advisory_lock(1)")
 	execSQL(t, connect(t, c.shopDSN("n1", pooled)), "NOTIFY news")
-	eventually(t, "the notification arrives", func(ctx context.Context) error {
+	testkit.AwaitSuccess(t, "the notification arrives", func(ctx context.Context) error {
 		_, err := first.WaitForNotification(ctx)
 		return err
 	})
-	must(t, first.Close(t.Context()))
+	testkit.NoError(t, first.Close(t.Context()))
 	// The next client inherits nothing.
 	execSQL(t, connect(t, c.shopDSN(witness, primary)), "CREATE TEMP TABLE cart ()", "SELECT pg_advisory_lock(1)")
 	c.awaitWitnessMetric(t, `xpd_endpoint_clients{endpoint="pooled",state="active"} 1`)
@@ -63,9 +64,9 @@ func (c *cluster) testSessions(t *testing.T) {
 
 func (c *cluster) testRejectedLogins(t *testing.T) {
 	text, err := os.ReadFile(filepath.Join(c.Dir(), "secret"))
-	must(t, err)
+	testkit.NoError(t, err)
 	secret, err := pgcluster.ParseSecret(text)
-	must(t, err)
+	testkit.NoError(t, err)
 	for _, kind := range pgcluster.EndpointKinds() {
 		for _, login := range []struct{ user, password, database, want string }{
 			{"xpd", secret.Password(pgcluster.PasswordService), "xpd", "login rejected"},
@@ -75,10 +76,10 @@ func (c *cluster) testRejectedLogins(t *testing.T) {
 			{"shop", password, "xpd", "permission denied for database"},
 			{"shop", "wrong", "shop", "authentication failed"},
 		} {
-			must(t, checkLogin(t.Context(), c.nodeDSN(witness, kind, login.user, login.password, login.database), login.want))
+			testkit.NoError(t, checkLogin(t.Context(), c.nodeDSN(witness, kind, login.user, login.password, login.database), login.want))
 		}
 		conf, err := pgx.ParseConfig(c.shopDSN(witness, kind))
-		must(t, err)
+		testkit.NoError(t, err)
 		conf.DialFunc = (&net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, 9)}}).DialContext
 		if _, err := pgx.ConnectConfig(t.Context(), conf); err == nil || !strings.Contains(err.Error(), "login rejected") {
 			t.Errorf("login to the %s endpoint from outside --endpoint-allow: %v", kind, err)
@@ -127,12 +128,12 @@ func (c *cluster) testLongTransaction(t *testing.T) {
 
 func (c *cluster) testPgBouncerKilled(t *testing.T) {
 	processes, err := filepath.Glob("/proc/[0-9]*")
-	must(t, err)
+	testkit.NoError(t, err)
 	for _, process := range processes {
 		if dir, _ := os.Readlink(process + "/cwd"); dir == filepath.Join(c.Dir(), witness, "pooler") {
 			pid, err := strconv.Atoi(filepath.Base(process))
-			must(t, err)
-			must(t, syscall.Kill(pid, syscall.SIGKILL))
+			testkit.NoError(t, err)
+			testkit.NoError(t, syscall.Kill(pid, syscall.SIGKILL))
 		}
 	}
 	c.awaitWitnessMetric(t, `xpd_endpoint_failures_total{endpoint="pooled"} 1`)
@@ -140,17 +141,17 @@ func (c *cluster) testPgBouncerKilled(t *testing.T) {
 }
 
 func (c *cluster) testPortInUse(t *testing.T) {
-	must(t, c.KillXPD(witness))
+	testkit.NoError(t, c.KillXPD(witness))
 	port, _ := c.endpointsOf(witness).Port(pooled)
 	var other net.Listener
-	eventually(t, "PgBouncer has ended with xpd", func(context.Context) (err error) {
+	testkit.AwaitSuccess(t, "PgBouncer has ended with xpd", func(context.Context) (err error) {
 		other, err = net.Listen("tcp", port.Address)
 		return err
 	})
 	defer other.Close()
-	eventually(t, "xpd starts again", func(context.Context) error { return c.StartNode(witness) })
+	testkit.AwaitSuccess(t, "xpd starts again", func(context.Context) error { return c.StartNode(witness) })
 	c.awaitOutput(t, "doctor", "the pooled endpoint is unavailable: listen tcp "+port.Address)
 	awaitLogin(t, c.shopDSN(witness, primary), "")
-	must(t, other.Close())
+	testkit.NoError(t, other.Close())
 	awaitLogin(t, c.shopDSN(witness, pooled), "")
 }

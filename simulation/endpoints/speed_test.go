@@ -22,6 +22,7 @@ import (
 	"github.com/xpd-platform/xpd/failover"
 	"github.com/xpd-platform/xpd/internal/access"
 	"github.com/xpd-platform/xpd/internal/pgtest"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
@@ -34,7 +35,7 @@ func TestSpeed(t *testing.T) {
 		t.Skip("make bench-endpoints runs this test")
 	}
 	rounds, err := strconv.Atoi(cmp.Or(os.Getenv("ROUNDS"), "5"))
-	must(t, err)
+	testkit.NoError(t, err)
 	c, network := startInNamespaces(t)
 	t.Run("overhead", c.measureOverhead)
 	t.Run("pauses", func(t *testing.T) {
@@ -47,7 +48,7 @@ func TestSpeed(t *testing.T) {
 		})
 		c.measurePauses(t, "crash", rounds, func(t *testing.T) []*writer {
 			t.Helper()
-			return c.runFault(t, writers, func() { must(t, c.KillPostgres(c.status.Primary)) })
+			return c.runFault(t, writers, func() { testkit.NoError(t, c.KillPostgres(c.status.Primary)) })
 		})
 		c.checkNothingLost(t, writers)
 	})
@@ -57,8 +58,8 @@ func TestSpeed(t *testing.T) {
 		isolated := c.startPgx(t, pooled, strings.Replace(c.shopDSN(c.status.Primary, pooled), "/shop?", ","+other.Address+"/shop?", 1))
 		isolated.label += " on the isolated node"
 		writers := []*writer{c.startPgx(t, pooled, c.shopDSN(c.otherNode(), pooled)), c.startPgx(t, primary, c.shopDSN(c.otherNode(), primary)), isolated}
-		defer func() { must(t, network.Heal(t.Context())) }()
-		return c.runFault(t, writers, func() { must(t, network.Isolate(t.Context(), c.status.Primary)) })
+		defer func() { testkit.NoError(t, network.Heal(t.Context())) }()
+		return c.runFault(t, writers, func() { testkit.NoError(t, network.Isolate(t.Context(), c.status.Primary)) })
 	})
 }
 
@@ -125,7 +126,7 @@ func (c *cluster) measureOverhead(t *testing.T) {
 	script := filepath.Join(t.TempDir(), "script.sql")
 	kinds := []pgcluster.EndpointKind{direct, primary, pooled}
 	for _, load := range []struct{ sql, clients string }{{"SELECT 1", "1"}, {"INSERT INTO visits VALUES (1)", "8"}} {
-		must(t, os.WriteFile(script, []byte(load.sql), 0o600))
+		testkit.NoError(t, os.WriteFile(script, []byte(load.sql), 0o600))
 		rates := make(map[pgcluster.EndpointKind][]int)
 		for _, kind := range slices.Repeat(kinds, 3) {
 			out, err := exec.CommandContext(t.Context(), filepath.Join(pgtest.BinDir(t), "pgbench"),
@@ -134,7 +135,7 @@ func (c *cluster) measureOverhead(t *testing.T) {
 				t.Fatalf("pgbench: %v\n%s", err, out)
 			}
 			rate, err := strconv.Atoi(string(regexp.MustCompile(`tps = (\d+)`).FindSubmatch(out)[1]))
-			must(t, err)
+			testkit.NoError(t, err)
 			rates[kind] = append(rates[kind], rate)
 		}
 		for _, kind := range kinds {

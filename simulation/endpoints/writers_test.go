@@ -16,6 +16,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
@@ -133,8 +134,8 @@ func (w *writer) startProgram(t *testing.T, program string, args ...string) {
 	cmd := exec.CommandContext(t.Context(), program, args...)
 	cmd.Stderr, cmd.SysProcAttr = t.Output(), &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	out, err := cmd.StdoutPipe()
-	must(t, err)
-	must(t, cmd.Start())
+	testkit.NoError(t, err)
+	testkit.NoError(t, cmd.Start())
 	runInBackground(t, func() {
 		for lines := bufio.NewScanner(out); lines.Scan(); {
 			var n int
@@ -166,7 +167,7 @@ func awaitProgress(t *testing.T, writers []*writer) {
 		goals[w] = len(w.listCommits()) + 10
 	}
 	for w, goal := range goals {
-		eventually(t, w.label+" commits", func(context.Context) error {
+		testkit.AwaitSuccess(t, w.label+" commits", func(context.Context) error {
 			w.mu.Lock()
 			defer w.mu.Unlock()
 			if len(w.acknowledged) < goal {
@@ -193,7 +194,7 @@ func (c *cluster) checkNothingLost(t *testing.T, writers []*writer) {
 	for _, w := range writers {
 		var lost []int
 		const sql = "SELECT ARRAY(SELECT unnest($2::int[]) EXCEPT SELECT n FROM orders WHERE writer = $1)"
-		must(t, conn.QueryRow(t.Context(), sql, w.name, w.listCommits()).Scan(&lost))
+		testkit.NoError(t, conn.QueryRow(t.Context(), sql, w.name, w.listCommits()).Scan(&lost))
 		if len(lost) > 0 {
 			t.Errorf("%s lost the acknowledged rows %v", w.label, lost)
 		}

@@ -12,31 +12,14 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
 	"github.com/jackc/pgx/v5"
 
 	"github.com/xpd-platform/xpd/internal/pgtest"
-	"github.com/xpd-platform/xpd/internal/poll"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/simulation/clustertest"
 	"github.com/xpd-platform/xpd/simulation/localcluster"
 )
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
-func await(t *testing.T, what string, ok func(context.Context) bool) {
-	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
-	defer cancel()
-	if poll.Until(ctx, 20*time.Millisecond, func(ctx context.Context) (bool, error) { return ok(ctx), nil }) != nil {
-		t.Fatalf("no %s", what)
-	}
-}
 
 type bed struct {
 	*localcluster.Cluster
@@ -64,7 +47,7 @@ func (b *bed) xpd(code int, args ...string) string {
 func (b *bed) apply(code int, text string, flags ...string) string {
 	b.t.Helper()
 	path := filepath.Join(b.t.TempDir(), "feed.yaml")
-	must(b.t, os.WriteFile(path, []byte(text), 0o600))
+	testkit.NoError(b.t, os.WriteFile(path, []byte(text), 0o600))
 	return b.xpd(code, append([]string{"feed", "apply", path}, flags...)...)
 }
 
@@ -73,14 +56,14 @@ func (b *bed) connect() *pgx.Conn {
 	b.t.Helper()
 	ctx := b.t.Context()
 	primary, err := b.Primary(ctx)
-	must(b.t, err)
+	testkit.NoError(b.t, err)
 	admin, err := b.Admin(ctx, primary)
-	must(b.t, err)
+	testkit.NoError(b.t, err)
 	conf := admin.Config()
 	conf.Database = "xpd"
-	must(b.t, admin.Close(ctx))
+	testkit.NoError(b.t, admin.Close(ctx))
 	conn, err := pgx.ConnectConfig(ctx, conf)
-	must(b.t, err)
+	testkit.NoError(b.t, err)
 	b.t.Cleanup(func() { _ = conn.Close(context.WithoutCancel(ctx)) })
 	return conn
 }
@@ -95,15 +78,15 @@ func startSFTP(t *testing.T) (address, folder, key string) {
 	}
 	dir, folder, port := t.TempDir(), t.TempDir(), pgtest.FreePorts(t, 1)[0]
 	for name, kind := range map[string]string{"host": "ecdsa", "user": "ed25519"} {
-		must(t, exec.CommandContext(t.Context(), "ssh-keygen", "-q", "-t", kind, "-N", "", "-f", filepath.Join(dir, name)).Run())
+		testkit.NoError(t, exec.CommandContext(t.Context(), "ssh-keygen", "-q", "-t", kind, "-N", "", "-f", filepath.Join(dir, name)).Run())
 	}
 	_ = os.MkdirAll("/run/sshd", 0o755) // sshd needs this directory when it runs as root.
 	sshd := exec.CommandContext(t.Context(), "/usr/sbin/sshd", "-D", "-e", "-f", "/dev/null", "-h", dir+"/host", "-o", fmt.Sprint("ListenAddress 127.0.0.1:", port),
 		"-o", "AuthorizedKeysFile "+dir+"/user.pub", "-o", "StrictModes no", "-o", "PidFile none", "-o", "UsePAM yes", "-o", "Subsystem sftp /usr/lib/openssh/sftp-server")
 	sshd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	must(t, sshd.Start())
+	testkit.NoError(t, sshd.Start())
 	t.Cleanup(func() { _ = sshd.Wait() })
-	await(t, "server of SFTP", func(ctx context.Context) bool {
+	testkit.AwaitContext(t, "server of SFTP", func(ctx context.Context) bool {
 		conn, err := new(net.Dialer).DialContext(ctx, "tcp", fmt.Sprint("127.0.0.1:", port))
 		return err == nil && conn.Close() == nil
 	})

@@ -12,6 +12,7 @@ import (
 	"github.com/parquet-go/parquet-go"
 
 	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/simulation/s3test"
 )
 
@@ -31,8 +32,8 @@ func writeReturnsFile(t *testing.T, s3 *s3test.Server, day int) {
 		rows[i] = row{int64(day*rowsPerFile + i), 250}
 	}
 	folder := filepath.Join(s3.Files, "lake", "returns.parquet", fmt.Sprint("day=2026-01-0", day+1))
-	must(t, os.MkdirAll(folder, 0o700))
-	must(t, parquet.WriteFile(filepath.Join(folder, "part-0.parquet"), rows, parquet.Compression(&parquet.Zstd)))
+	testkit.NoError(t, os.MkdirAll(folder, 0o700))
+	testkit.NoError(t, parquet.WriteFile(filepath.Join(folder, "part-0.parquet"), rows, parquet.Compression(&parquet.Zstd)))
 }
 
 // The unique keys of events and tables would hide a part that is stored twice. The test therefore also checks the
@@ -42,23 +43,23 @@ func TestFeeds_eachRowOnceWhileThePrimaryIsKilled(t *testing.T) { //nolint:paral
 	address, folder, key := startSFTP(t)
 	b := startCluster(t, fmt.Sprintf("feed.orders.ssh_key = %s\nfeed.returns.id = %s\nfeed.returns.secret = %s\n", key, s3test.ID, s3test.Secret))
 	c, err := b.Client()
-	must(t, err)
+	testkit.NoError(t, err)
 	feeds := c.Feeds()
 
 	orders := "name: orders\nschedule: every 1m\nretries: 0" + toOrders + "from:\n  settle: 0s\n  address: " + address + "/*.csv\n"
 	told := regexp.MustCompile(`host_key: \S+`).FindString(b.apply(1, orders))
-	await(t, "finding", func(ctx context.Context) bool {
+	testkit.AwaitContext(t, "finding", func(ctx context.Context) bool {
 		_, text := b.Get(ctx, b.Members()[0].ID, "/metrics")
 		return regexp.MustCompile(`xpd_finding\{[^}]*XPD-D053`).MatchString(text)
 	})
 	for i := range filesPerFeed {
 		writeReturnsFile(t, s3, i)
 		if i < filesPerFeed-1 {
-			must(t, os.WriteFile(filepath.Join(folder, fmt.Sprint(i, ".csv")), buildOrdersCSV(i*rowsPerFile, rowsPerFile), 0o600))
+			testkit.NoError(t, os.WriteFile(filepath.Join(folder, fmt.Sprint(i, ".csv")), buildOrdersCSV(i*rowsPerFile, rowsPerFile), 0o600))
 		}
 	}
 	ca, err := os.ReadFile(s3.CA)
-	must(t, err)
+	testkit.NoError(t, err)
 	b.apply(0, orders+"  "+told, "--no-wait")
 	b.apply(0, fmt.Sprintf(`
 name: returns
@@ -69,30 +70,30 @@ schedule: every 1m`, s3.URL("lake/returns.parquet"), ca), "--no-wait")
 
 	for _, name := range []string{"orders", "returns"} {
 		var f client.Feed
-		await(t, "load of "+name, func(ctx context.Context) bool {
+		testkit.AwaitContext(t, "load of "+name, func(ctx context.Context) bool {
 			f, _ = feeds.Get(ctx, name)
 			return f.Running != nil && f.Running.Rows > 0 || f.LastLoad != nil
 		})
 		primary, err := b.Primary(t.Context())
-		must(t, err)
-		must(t, b.KillNode(t.Context(), primary))
+		testkit.NoError(t, err)
+		testkit.NoError(t, b.KillNode(t.Context(), primary))
 		t.Logf("%s is killed while %s is at %+v", primary, name, f.Running)
-		await(t, "new primary", func(ctx context.Context) bool { now, err := b.Primary(ctx); return err == nil && now != primary })
-		must(t, b.StartNode(primary))
-		must(t, b.WaitReady(t.Context()))
+		testkit.AwaitContext(t, "new primary", func(ctx context.Context) bool { now, err := b.Primary(ctx); return err == nil && now != primary })
+		testkit.NoError(t, b.StartNode(primary))
+		testkit.NoError(t, b.WaitReady(t.Context()))
 	}
 	last := filepath.Join(folder, "last.csv") // The next scheduled run must find this file.
-	must(t, os.WriteFile(last+".part", buildOrdersCSV((filesPerFeed-1)*rowsPerFile, rowsPerFile), 0o600))
-	must(t, os.Rename(last+".part", last))
+	testkit.NoError(t, os.WriteFile(last+".part", buildOrdersCSV((filesPerFeed-1)*rowsPerFile, rowsPerFile), 0o600))
+	testkit.NoError(t, os.Rename(last+".part", last))
 	for _, name := range []string{"orders", "returns"} {
-		await(t, "end of "+name, func(ctx context.Context) bool {
+		testkit.AwaitContext(t, "end of "+name, func(ctx context.Context) bool {
 			f, _ := feeds.Get(ctx, name)
 			return len(f.Files) == filesPerFeed && f.Running == nil && f.LastRun.Error == ""
 		})
 	}
 
 	var got string
-	must(t, b.connect().QueryRow(t.Context(), `SELECT concat_ws(' ',
+	testkit.NoError(t, b.connect().QueryRow(t.Context(), `SELECT concat_ws(' ',
 		(SELECT (count(*), count(DISTINCT order_id), sum(items_total)) FROM event),
 		(SELECT (count(*), count(DISTINCT no), sum(total), count(DISTINCT day)) FROM feeds.returns),
 		(SELECT array_agg(n) FROM feeds.seen),

@@ -9,6 +9,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/internal/testkit"
 )
 
 // The source is a database of the same cluster, so the kill interrupts both the reading and the storing.
@@ -17,20 +18,20 @@ func TestFeeds_queryLoadsEachRowOnceWhileThePrimaryIsKilled(t *testing.T) { //no
 	admin := b.connect()
 	for _, sql := range []string{`CREATE ROLE reader LOGIN PASSWORD 'reader-secret'`, `CREATE DATABASE shop`} {
 		_, err := admin.Exec(ctx, sql)
-		must(t, err)
+		testkit.NoError(t, err)
 	}
 	config := admin.Config()
 	config.Database = "shop"
 	shop, err := pgx.ConnectConfig(ctx, config)
-	must(t, err)
+	testkit.NoError(t, err)
 	// Two thirds of the orders have the same cursor value.
 	_, err = shop.Exec(ctx, `
 		CREATE TABLE orders AS SELECT n AS id, n / 3 AS customer, 1.50::money AS total, '2026-01-01Z'::timestamptz AS at,
 			'2026-01-01Z'::timestamptz + greatest(n, 60000) * interval '1s' AS updated_at FROM generate_series(1, 90000) n;
 		CREATE INDEX ON orders (updated_at);
 		GRANT SELECT ON orders TO reader`)
-	must(t, err)
-	must(t, shop.Close(ctx))
+	testkit.NoError(t, err)
+	testkit.NoError(t, shop.Close(ctx))
 
 	var hosts []string
 	for _, m := range b.Members() {
@@ -43,17 +44,17 @@ from:
   cursor: updated_at
 schedule: every 5s`, strings.Join(hosts, ","))+toOrders, "--no-wait")
 	c, err := b.Client()
-	must(t, err)
+	testkit.NoError(t, err)
 	var f client.Feed
-	await(t, "first batch", func(ctx context.Context) bool {
+	testkit.AwaitContext(t, "first batch", func(ctx context.Context) bool {
 		f, _ = c.Feeds().Get(ctx, "orders")
 		return f.Running != nil && f.Running.Rows > 0 || f.LastLoad != nil
 	})
 	primary, err := b.Primary(ctx)
-	must(t, err)
-	must(t, b.KillNode(ctx, primary))
+	testkit.NoError(t, err)
+	testkit.NoError(t, b.KillNode(ctx, primary))
 	t.Logf("%s is killed while the feed is at %+v", primary, f.Running)
-	await(t, "end of the load", func(ctx context.Context) bool {
+	testkit.AwaitContext(t, "end of the load", func(ctx context.Context) bool {
 		f, _ = c.Feeds().Get(ctx, "orders")
 		return f.Cursor == "2026-01-02T01:00:00Z"
 	})
@@ -62,7 +63,7 @@ schedule: every 5s`, strings.Join(hosts, ","))+toOrders, "--no-wait")
 		t.Error(out)
 	}
 	var got string
-	must(t, b.connect().QueryRow(ctx, `SELECT concat_ws(' ', (SELECT (count(*), count(DISTINCT order_id), sum(items_total)) FROM event),
+	testkit.NoError(t, b.connect().QueryRow(ctx, `SELECT concat_ws(' ', (SELECT (count(*), count(DISTINCT order_id), sum(items_total)) FROM event),
 		state #>> '{total,lines}', state #>> '{total,rows}', state #>> '{total,present}') FROM feed`).Scan(&got))
 	if want := "(90000,90000,13500000) 90000 90000 0"; got != want {
 		t.Errorf("events, and what the feed counted:\n got %s\nwant %s", got, want)

@@ -9,6 +9,8 @@ import (
 	"strconv"
 	"testing"
 	"time"
+
+	"github.com/xpd-platform/xpd/internal/testkit"
 )
 
 // TestSpeed loads the same file with xpd import and with feeds in turn, each time into empty tables.
@@ -17,9 +19,9 @@ func TestSpeed(t *testing.T) { //nolint:paralleltest // a benchmark needs the wh
 		t.Skip("make bench-feed runs this test")
 	}
 	lines, err := strconv.Atoi(cmp.Or(os.Getenv("LINES"), "500000"))
-	must(t, err)
+	testkit.NoError(t, err)
 	b, file := startCluster(t, ""), filepath.Join(t.TempDir(), "orders.csv")
-	must(t, os.WriteFile(file, buildOrdersCSV(0, lines), 0o600))
+	testkit.NoError(t, os.WriteFile(file, buildOrdersCSV(0, lines), 0o600))
 	conn, rates := b.connect(), map[string][]float64{}
 	feed := func(name, more string) func(int) {
 		return func(round int) {
@@ -39,12 +41,12 @@ func TestSpeed(t *testing.T) { //nolint:paralleltest // a benchmark needs the wh
 	for round := range 3 {
 		for _, way := range ways {
 			_, err := conn.Exec(t.Context(), `TRUNCATE event, unit; CHECKPOINT`)
-			must(t, err)
+			testkit.NoError(t, err)
 			began := time.Now()
 			way.load(round)
 			rates[way.name] = append(rates[way.name], float64(lines)/time.Since(began).Seconds())
 			var stored int
-			if must(t, conn.QueryRow(t.Context(), `SELECT count(*) FROM event`).Scan(&stored)); stored != lines {
+			if testkit.NoError(t, conn.QueryRow(t.Context(), `SELECT count(*) FROM event`).Scan(&stored)); stored != lines {
 				t.Fatalf("%s has stored %d of %d", way.name, stored, lines)
 			}
 		}

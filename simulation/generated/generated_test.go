@@ -12,17 +12,11 @@ import (
 	"time"
 
 	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/simulation"
 	"github.com/xpd-platform/xpd/simulation/clustertest"
 	"github.com/xpd-platform/xpd/simulation/localcluster"
 )
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
 
 // runProgram runs a program and returns its standard output.
 func runProgram(t *testing.T, dir string, env []string, args ...string) string {
@@ -43,8 +37,8 @@ func startCluster(t *testing.T) (*localcluster.Cluster, *client.Client) {
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
 	c, err := cluster.Client()
-	must(t, err)
-	must(t, simulation.Install(ctx, c, simulation.Samples()))
+	testkit.NoError(t, err)
+	testkit.NoError(t, simulation.Install(ctx, c, simulation.Samples()))
 	return cluster, c
 }
 
@@ -64,12 +58,12 @@ func TestClients(t *testing.T) {
 	}
 	cluster, c := startCluster(t)
 	module := t.TempDir()
-	must(t, os.CopyFS(module, os.DirFS("testdata")))
+	testkit.NoError(t, os.CopyFS(module, os.DirFS("testdata")))
 	resp, err := (&http.Client{Transport: client.NewTransport(cluster.Trust())}).Get(cluster.URLs()[0] + "/openapi.json")
-	must(t, err)
+	testkit.NoError(t, err)
 	document, err := io.ReadAll(resp.Body)
-	must(t, errors.Join(err, resp.Body.Close()))
-	must(t, os.WriteFile(filepath.Join(module, "openapi.json"), document, 0o600))
+	testkit.NoError(t, errors.Join(err, resp.Body.Close()))
+	testkit.NoError(t, os.WriteFile(filepath.Join(module, "openapi.json"), document, 0o600))
 
 	for name, generate := range map[string][]string{
 		"oapi": {"oapi-codegen", "-generate", "types,client", "-package", "xpd", "-o", "oapi/xpd/xpd.go", "openapi.json"},
@@ -77,20 +71,20 @@ func TestClients(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			must(t, os.Mkdir(filepath.Join(module, name, "xpd"), 0o700))
+			testkit.NoError(t, os.Mkdir(filepath.Join(module, name, "xpd"), 0o700))
 			runProgram(t, module, nil, generate...)
 			runProgram(t, module, nil, "go", "build", "-buildvcs=false", "-o", name+"/shop", "./"+name)
 			got := runProgram(t, module, []string{"XPD_TOKEN=" + cluster.Token(), "SSL_CERT_FILE=" + cluster.CAFile()}, name+"/shop", cluster.URLs()[1], name)
 
 			user := client.Unit{Type: "user", ID: name}
 			h, err := c.UnitHistory(t.Context(), user)
-			must(t, err)
+			testkit.NoError(t, err)
 			if len(h.Assignments) != 1 || h.Assignments[0].ExposedAt == nil || len(h.Events) != 1 ||
 				*h.Events[0].ItemsTotal != 5_000_000_000 || h.Events[0].Properties["device"].Any() != "mobile" {
 				t.Errorf("stored is %+v, want an exposure and the purchase", h)
 			}
 			button, err := c.Treatment(t.Context(), user, "checkout_button")
-			must(t, err)
+			testkit.NoError(t, err)
 			if want := button.StringOr("button", "none") + " confirmed accepted /problems/unauthorized\n"; got != want {
 				t.Errorf("the shop printed %q, want %q", got, want)
 			}

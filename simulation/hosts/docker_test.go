@@ -20,6 +20,7 @@ import (
 	"github.com/xpd-platform/xpd/failover"
 	"github.com/xpd-platform/xpd/internal/certs"
 	"github.com/xpd-platform/xpd/internal/poll"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/report"
 )
 
@@ -57,50 +58,43 @@ func openDocker(t *testing.T) *dockerHost {
 		t.Skip("make containers runs this test")
 	}
 	d := &dockerHost{t: t, prefix: fmt.Sprintf("xpdtest%d-", os.Getpid())}
-	d.must(checkPrerequisites(t.Context()))
+	testkit.NoError(d.t, checkPrerequisites(t.Context()))
 	d.root = strings.TrimSpace(mustRun(t, ".", nil, "go", "list", "-m", "-f", "{{.Dir}}"))
 	tag := buildImages(t, d.root, "bookworm", "")
 	d.image, d.edgeImage = "xpd:"+tag, "xpd-edge:"+tag
 	var err error
 	d.pool, err = dockertest.NewPool("")
-	d.must(err)
+	testkit.NoError(d.t, err)
 	d.network, err = d.pool.CreateNetwork(d.prefix + "net")
-	d.must(err)
+	testkit.NoError(d.t, err)
 	t.Cleanup(func() {
 		d.removeByPrefix(d.prefix)
-		d.must(d.pool.Client.RemoveNetwork(d.network.Network.ID))
+		testkit.NoError(d.t, d.pool.Client.RemoveNetwork(d.network.Network.ID))
 	})
 	return d
-}
-
-func (d *dockerHost) must(err error) {
-	d.t.Helper()
-	if err != nil {
-		d.t.Fatal(err)
-	}
 }
 
 // removeByPrefix removes the test's containers and volumes. After a failure, it first prints the containers' logs.
 func (d *dockerHost) removeByPrefix(prefix string) {
 	containers, err := d.pool.Client.ListContainers(docker.ListContainersOptions{All: true, Filters: map[string][]string{"name": {prefix}}})
-	d.must(err)
+	testkit.NoError(d.t, err)
 	for _, c := range containers {
 		if d.t.Failed() {
 			log, _ := runProgram(context.WithoutCancel(d.t.Context()), "", nil, "docker", "logs", "--tail", "40", c.ID)
 			d.t.Logf("the log of %s:\n%s", c.Names[0], log)
 		}
-		d.must(d.pool.Client.RemoveContainer(docker.RemoveContainerOptions{ID: c.ID, Force: true, RemoveVolumes: true}))
+		testkit.NoError(d.t, d.pool.Client.RemoveContainer(docker.RemoveContainerOptions{ID: c.ID, Force: true, RemoveVolumes: true}))
 	}
 	volumes, err := d.pool.Client.ListVolumes(docker.ListVolumesOptions{Filters: map[string][]string{"name": {prefix}}})
-	d.must(err)
+	testkit.NoError(d.t, err)
 	for _, v := range volumes {
-		d.must(d.pool.Client.RemoveVolumeWithOptions(docker.RemoveVolumeOptions{Name: v.Name}))
+		testkit.NoError(d.t, d.pool.Client.RemoveVolumeWithOptions(docker.RemoveVolumeOptions{Name: v.Name}))
 	}
 }
 
 func (d *dockerHost) createVolume(name string) string {
 	_, err := d.pool.Client.CreateVolume(docker.CreateVolumeOptions{Name: d.prefix + name})
-	d.must(err)
+	testkit.NoError(d.t, err)
 	return d.prefix + name
 }
 
@@ -125,7 +119,7 @@ func (d *dockerHost) openCompose(ports []string) func(args ...string) string {
 	compose := func(args ...string) string {
 		dir := filepath.Join(d.root, "packaging", "container")
 		out, err := runProgram(context.WithoutCancel(d.t.Context()), dir, env, program[0], append(program[1:], args...)...)
-		d.must(wrapWithOutput(out, err))
+		testkit.NoError(d.t, wrapWithOutput(out, err))
 		return out
 	}
 	d.t.Cleanup(func() {
@@ -164,8 +158,8 @@ func (d *dockerHost) create(o containerOptions) *container {
 		}
 	}
 	created, err := d.pool.Client.CreateContainer(docker.CreateContainerOptions{Name: d.prefix + o.name, Config: config, HostConfig: host})
-	d.must(err)
-	d.must(d.pool.Client.StartContainer(created.ID, nil))
+	testkit.NoError(d.t, err)
+	testkit.NoError(d.t, d.pool.Client.StartContainer(created.ID, nil))
 	return d.find(created.ID)
 }
 
@@ -195,7 +189,7 @@ type container struct {
 func (c *container) inspect() *docker.Container {
 	c.t.Helper()
 	state, err := c.pool.Client.InspectContainer(c.id)
-	c.must(err)
+	testkit.NoError(c.t, err)
 	return state
 }
 
@@ -206,7 +200,7 @@ func (c *container) tryExec(command ...string) (string, error) {
 func (c *container) exec(command ...string) string {
 	c.t.Helper()
 	out, err := c.tryExec(command...)
-	c.must(wrapWithOutput(out, err))
+	testkit.NoError(c.t, wrapWithOutput(out, err))
 	return out
 }
 
@@ -246,14 +240,14 @@ func (c *container) awaitExit() (int, string) {
 }
 
 func (c *container) kill() {
-	c.must(c.pool.Client.KillContainer(docker.KillContainerOptions{ID: c.id, Signal: docker.SIGKILL}))
+	testkit.NoError(c.t, c.pool.Client.KillContainer(docker.KillContainerOptions{ID: c.id, Signal: docker.SIGKILL}))
 	c.awaitExit()
 }
 
 // stop stops the container with Docker's default timeout, after which Docker would kill the container.
 func (c *container) stop() {
 	c.t.Helper()
-	c.must(c.pool.Client.StopContainer(c.id, 10))
+	testkit.NoError(c.t, c.pool.Client.StopContainer(c.id, 10))
 	if code, _ := c.awaitExit(); code != 0 {
 		c.t.Errorf("the container stopped with exit code %d", code)
 	}
@@ -261,12 +255,12 @@ func (c *container) stop() {
 
 func (c *container) restart() {
 	c.t.Helper()
-	c.must(c.pool.Client.StartContainer(c.id, nil))
+	testkit.NoError(c.t, c.pool.Client.StartContainer(c.id, nil))
 	c.awaitReady()
 }
 
 func (c *container) remove() {
-	c.must(c.pool.Client.RemoveContainer(docker.RemoveContainerOptions{ID: c.id}))
+	testkit.NoError(c.t, c.pool.Client.RemoveContainer(docker.RemoveContainerOptions{ID: c.id}))
 }
 
 // startLoad starts shoppers on the published ports, with the container's generated credentials.
@@ -275,7 +269,7 @@ func (c *container) startLoad(ports ...string) *shoppers {
 	ca, token := filepath.Join(c.t.TempDir(), "ca.crt"), c.readToken()
 	writeFile(c.t, ca, c.exec("cat", containerCA))
 	config, err := certs.LoadCA(ca)
-	c.must(err)
+	testkit.NoError(c.t, err)
 	var urls []string
 	for _, port := range ports {
 		urls = append(urls, "https://127.0.0.1:"+port)

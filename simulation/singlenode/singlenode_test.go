@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/xpd-platform/xpd/failover"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/simulation"
 	"github.com/xpd-platform/xpd/simulation/clustertest"
@@ -32,13 +33,6 @@ func runUnderLoad(t *testing.T, mayFail bool, script func(context.Context, bed))
 	})
 }
 
-func (b bed) must(err error) {
-	b.t.Helper()
-	if err != nil {
-		b.t.Fatal(err)
-	}
-}
-
 // pgctl runs a command, and checks its success or failure and that the output contains want.
 func (b bed) pgctl(ctx context.Context, succeeds bool, args, want string) {
 	b.t.Helper()
@@ -54,14 +48,14 @@ func (b bed) pgctl(ctx context.Context, succeeds bool, args, want string) {
 // step runs do, and waits until the cluster is healthy and acknowledges writes.
 func (b bed) step(ctx context.Context, name string, do func()) {
 	b.t.Helper()
-	b.must(b.Disturb(ctx, name, func(context.Context) error { do(); return nil }))
+	testkit.NoError(b.t, b.Disturb(ctx, name, func(context.Context) error { do(); return nil }))
 }
 
 func (b bed) addNode(ctx context.Context, want string, tags ...string) {
 	b.t.Helper()
 	b.step(ctx, "node added", func() {
 		m, err := b.Cluster.StartNewcomer(ctx, localcluster.Newcomer{Tags: tags})
-		b.must(err)
+		testkit.NoError(b.t, err)
 		b.pgctl(ctx, true, "node add "+m.String(), want)
 		b.Cluster.Adopt(m)
 	})
@@ -73,21 +67,21 @@ func (b bed) removeNode(ctx context.Context, id pgcluster.NodeID, flags string) 
 	b.step(ctx, "node removed", func() {
 		b.Cluster.Forget(id)
 		b.pgctl(ctx, true, "node remove --yes "+string(id)+" "+flags, "was removed")
-		b.must(b.Cluster.KillNode(ctx, id))
+		testkit.NoError(b.t, b.Cluster.KillNode(ctx, id))
 	})
 }
 
 // crashPostgres kills the primary's PostgreSQL, and waits for the next epoch, which needs a working Raft group.
 func (b bed) crashPostgres(ctx context.Context, id pgcluster.NodeID) {
 	b.t.Helper()
-	b.must(b.Failover(ctx, func() error { return b.Cluster.KillPostgres(id) }))
+	testkit.NoError(b.t, b.Failover(ctx, func() error { return b.Cluster.KillPostgres(id) }))
 }
 
 func (b bed) crashHost(ctx context.Context, id pgcluster.NodeID) {
 	b.t.Helper()
 	b.step(ctx, "all processes killed", func() {
-		b.must(b.Cluster.KillNode(ctx, id))
-		b.must(b.Cluster.StartNode(id))
+		testkit.NoError(b.t, b.Cluster.KillNode(ctx, id))
+		testkit.NoError(b.t, b.Cluster.StartNode(id))
 	})
 }
 
@@ -106,14 +100,14 @@ func TestFaults_growAndShrink(t *testing.T) { //nolint:paralleltest // see above
 		b.step(ctx, "restart", func() { b.pgctl(ctx, true, "restart --all --yes", "") })
 		b.addNode(ctx, "replication to n2 is asynchronous")
 		b.step(ctx, "second node lost, and PostgreSQL crashed", func() {
-			b.must(b.Cluster.KillNode(ctx, "n2"))
+			testkit.NoError(b.t, b.Cluster.KillNode(ctx, "n2"))
 			b.crashPostgres(ctx, "n1")
-			b.must(b.Cluster.StartNode("n2"))
+			testkit.NoError(b.t, b.Cluster.StartNode("n2"))
 		})
 		b.addNode(ctx, "one of n2, n3 becomes primary")
 		b.step(ctx, "failover", func() { b.crashPostgres(ctx, "n1") })
 		b.step(ctx, "switchover", func() { b.pgctl(ctx, true, "switchover --yes --to n1", "") })
-		b.step(ctx, "third node removed", func() { b.must(b.Cluster.RemoveNode(ctx, "n3")) })
+		b.step(ctx, "third node removed", func() { testkit.NoError(b.t, b.Cluster.RemoveNode(ctx, "n3")) })
 		b.pgctl(ctx, false, "node remove --yes n2", "--single-node")
 		b.removeNode(ctx, "n2", "--single-node")
 		b.step(ctx, "PostgreSQL crashed", func() { b.crashPostgres(ctx, "n1") })
@@ -129,10 +123,10 @@ func TestFaults_moveAndWitness(t *testing.T) { //nolint:paralleltest // see abov
 		b.crashHost(ctx, "n2")
 		b.addNode(ctx, "single-node mode has ended", "witness")
 		b.removeNode(ctx, "n3", "--single-node")
-		b.must(b.Cluster.KillNode(ctx, "n1"))
+		testkit.NoError(b.t, b.Cluster.KillNode(ctx, "n1"))
 		b.crashPostgres(ctx, "n2")
-		b.must(b.Cluster.StartNode("n1"))
-		b.must(b.Cluster.WaitReady(ctx))
+		testkit.NoError(b.t, b.Cluster.StartNode("n1"))
+		testkit.NoError(b.t, b.Cluster.WaitReady(ctx))
 	})
 }
 
@@ -144,19 +138,19 @@ func TestFaults_secondNodeTakesOver(t *testing.T) { //nolint:paralleltest // see
 	defer cancel()
 	b := bed{&simulation.Session{Cluster: c}, t}
 	_, err := c.AddNode(ctx, localcluster.Newcomer{})
-	b.must(err)
-	b.must(c.WaitReady(ctx))
-	b.must(c.KillNode(ctx, "n1"))
+	testkit.NoError(b.t, err)
+	testkit.NoError(b.t, c.WaitReady(ctx))
+	testkit.NoError(b.t, c.KillNode(ctx, "n1"))
 	c.Forget("n1")
-	b.must(c.StopNode(ctx, "n2"))
-	b.must(c.Recover(ctx, "n2", c.Members()...))
-	b.must(c.StartNode("n2"))
+	testkit.NoError(b.t, c.StopNode(ctx, "n2"))
+	testkit.NoError(b.t, c.Recover(ctx, "n2", c.Members()...))
+	testkit.NoError(b.t, c.StartNode("n2"))
 	_, err = c.WaitStatus(ctx, "n2 has a lease, and writes are blocked", func(s failover.Status) bool {
 		return s.Level == failover.LevelNoWrites && len(s.Nodes) == 2 && s.Nodes[1].LeaseLeft > 0
 	})
-	b.must(err)
-	b.must(b.Hold(ctx, failover.DefaultPolicy().Silence))
+	testkit.NoError(b.t, err)
+	testkit.NoError(b.t, b.Hold(ctx, failover.DefaultPolicy().Silence))
 	b.pgctl(ctx, true, "failover --accept-data-loss --yes", "n2")
 	b.pgctl(ctx, true, "node remove --yes n1", "was removed")
-	b.must(c.WaitReady(ctx))
+	testkit.NoError(b.t, c.WaitReady(ctx))
 }

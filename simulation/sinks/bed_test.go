@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/xpd-platform/xpd/internal/poll"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/simulation/clickhousetest"
 	"github.com/xpd-platform/xpd/simulation/clustertest"
 	"github.com/xpd-platform/xpd/simulation/kafkatest"
@@ -20,13 +21,6 @@ import (
 	"github.com/xpd-platform/xpd/simulation/readback"
 	"github.com/xpd-platform/xpd/simulation/s3test"
 )
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
 
 // server is the destination of a sink.
 type server struct {
@@ -43,16 +37,16 @@ func startServers(t *testing.T) []server {
 	}
 	s3, house := s3test.Start(t, "127.0.0.1"), clickhousetest.Start(t)
 	brokers, err := kafkatest.Start(t.Context(), t.TempDir())
-	must(t, err)
+	testkit.NoError(t, err)
 	t.Cleanup(brokers.Kill)
-	got := func(c readback.Content, err error) readback.Content { must(t, err); return c }
+	got := func(c readback.Content, err error) readback.Content { testkit.NoError(t, err); return c }
 	return []server{
 		{
 			name: "parquet", to: s3.URL("lake"), ca: s3.CA, keys: map[string]string{"id": s3test.ID, "secret": s3test.Secret}, kill: s3.Stop, resume: s3.Resume,
 			read: func() readback.Content { return got(readback.Parquet(filepath.Join(s3.Files, "lake"))) },
 		},
 		{
-			name: "kafka", to: brokers.URL(), kill: brokers.Kill, resume: func() { must(t, brokers.Resume(t.Context())) },
+			name: "kafka", to: brokers.URL(), kill: brokers.Kill, resume: func() { testkit.NoError(t, brokers.Resume(t.Context())) },
 			read: func() readback.Content { return got(readback.Kafka(t.Context(), brokers.Brokers, kafkatest.Topic)) },
 		},
 		{
@@ -75,10 +69,10 @@ func startWebhook(t *testing.T) server {
 	t.Cleanup(func() { _ = serving.Close() })
 	return server{
 		name: "webhook", to: first.URL, keys: map[string]string{"secret": hook.Secret}, read: hook.Content,
-		kill: func() { must(t, serving.Close()) },
+		kill: func() { testkit.NoError(t, serving.Close()) },
 		resume: func() {
 			ln, err := new(net.ListenConfig).Listen(t.Context(), "tcp", first.Listener.Addr().String())
-			must(t, err)
+			testkit.NoError(t, err)
 			again := &http.Server{Handler: hook, ReadHeaderTimeout: time.Minute}
 			serving = again
 			go func() { _ = again.Serve(ln) }() // Serve returns when the server is closed.

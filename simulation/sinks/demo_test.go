@@ -18,6 +18,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/pipeline"
 	"github.com/xpd-platform/xpd/report/content"
 	"github.com/xpd-platform/xpd/simulation"
@@ -48,14 +49,14 @@ func TestDemo(t *testing.T) { //nolint:paralleltest // the test needs all CPUs
 
 func (d *demo) listSinks(ctx context.Context) pipeline.Sinks {
 	all, err := d.Client.Sinks().List(ctx)
-	must(d.t, err)
+	testkit.NoError(d.t, err)
 	return all
 }
 
 // awaitNewEvent records an event, waits until the given sinks have it, and logs each sink's delay.
 func (d *demo) awaitNewEvent(ctx context.Context, servers ...server) {
 	_, err := d.Client.Record(ctx, []client.Event{{ID: uuid.NewString(), Unit: client.Unit{Type: "user", ID: "marker"}, Type: "view"}})
-	must(d.t, err)
+	testkit.NoError(d.t, err)
 	began, waits, took := time.Now(), make([]pipeline.Wait, len(servers)), make([]string, len(servers))
 	d.await(ctx, "new event in all sinks", func() bool {
 		all := d.listSinks(ctx)
@@ -85,8 +86,8 @@ func (d *demo) addSinks(ctx context.Context) {
 
 func (d *demo) killPrimary(ctx context.Context) {
 	primary, err := d.Primary(ctx)
-	must(d.t, err)
-	must(d.t, d.Disturb(ctx, "kill -9 of the primary's host", func(ctx context.Context) error {
+	testkit.NoError(d.t, err)
+	testkit.NoError(d.t, d.Disturb(ctx, "kill -9 of the primary's host", func(ctx context.Context) error {
 		return errors.Join(d.Failover(ctx, func() error { return d.KillNode(ctx, primary) }), d.StartNode(primary))
 	}))
 	d.awaitNewEvent(ctx, d.servers...)
@@ -119,14 +120,14 @@ func (d *demo) changeUsers(ctx context.Context) {
 	for _, id := range []string{"cookie", "staff", "gone"} {
 		_, treated := d.Client.Treatments(ctx, user(id))
 		_, recorded := d.Client.Record(ctx, []client.Event{{ID: uuid.NewString(), Unit: user(id), Type: "view"}})
-		must(d.t, errors.Join(treated, recorded))
+		testkit.NoError(d.t, errors.Join(treated, recorded))
 	}
-	must(d.t, errors.Join(d.Client.Alias(ctx, user("cookie"), user("ann")), d.Client.Targets().Exclude(ctx, user("staff"), "staff")))
+	testkit.NoError(d.t, errors.Join(d.Client.Alias(ctx, user("cookie"), user("ann")), d.Client.Targets().Exclude(ctx, user("staff"), "staff")))
 	req, err := http.NewRequestWithContext(ctx, http.MethodDelete, d.URLs()[0]+"/v1/units/user/gone", nil)
-	must(d.t, err)
+	testkit.NoError(d.t, err)
 	resp, err := http.DefaultClient.Do(req)
-	must(d.t, err)
-	if must(d.t, resp.Body.Close()); resp.StatusCode != http.StatusOK {
+	testkit.NoError(d.t, err)
+	if testkit.NoError(d.t, resp.Body.Close()); resp.StatusCode != http.StatusOK {
 		d.t.Fatalf("the deletion: %s", resp.Status)
 	}
 }
@@ -161,7 +162,7 @@ func (d *demo) compareSinks(ctx context.Context) {
 	for _, key := range slices.Sorted(maps.Keys(want)) {
 		fmt.Fprintf(w, "%s\t%d\t%d\n", key, want[key].Rows, want[key].Cents)
 	}
-	must(d.t, w.Flush())
+	testkit.NoError(d.t, w.Flush())
 }
 
 // countGapsAndDuplicates counts the positions without a record, and the records that were delivered more than once.
@@ -233,9 +234,9 @@ func computeSums(all tables) map[string]sum {
 // queryPrimarySums computes the same values as computeSums, from the primary's tables.
 func (d *demo) queryPrimarySums(ctx context.Context) map[string]sum {
 	primary, err := d.Primary(ctx)
-	must(d.t, err)
+	testkit.NoError(d.t, err)
 	conn, err := d.Admin(ctx, primary)
-	must(d.t, err)
+	testkit.NoError(d.t, err)
 	defer conn.Close(ctx)
 	sql := `
 SELECT concat_ws(' ', 'events of', x.key, t.key, e.type), count(*), coalesce(sum(e.items_total - coalesce(e.discounts, 0)), 0)
@@ -248,10 +249,10 @@ JOIN public.experiment x ON x.id = run.experiment_id JOIN public.treatment t ON 
 		sql += fmt.Sprintf(" UNION ALL SELECT '%s', count(*), 0 FROM public.%s", name, table)
 	}
 	rows, err := conn.Query(ctx, sql)
-	must(d.t, err)
+	testkit.NoError(d.t, err)
 	out, key, s := map[string]sum{}, "", sum{}
 	_, err = pgx.ForEachRow(rows, []any{&key, &s.Rows, &s.Cents}, func() error { out[key] = s; return nil })
-	must(d.t, errors.Join(err, rows.Err()))
+	testkit.NoError(d.t, errors.Join(err, rows.Err()))
 	return out
 }
 

@@ -24,6 +24,7 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/internal/pgtest"
 	"github.com/xpd-platform/xpd/internal/poll"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/pipeline"
 	"github.com/xpd-platform/xpd/pipeline/clickhouse"
 	"github.com/xpd-platform/xpd/pipeline/hook"
@@ -50,10 +51,10 @@ func newLab(t *testing.T) lab {
 	cluster := pgtest.NewCluster(t, 2)
 	cluster.SetSync(0, "ANY 1 (n2)")
 	config, err := pgxpool.ParseConfig(cluster.DSN(0))
-	must(t, err)
+	testkit.NoError(t, err)
 	config.MaxConns = 16
 	pool, err := pgxpool.NewWithConfig(t.Context(), config)
-	must(t, err)
+	testkit.NoError(t, err)
 	t.Cleanup(pool.Close)
 	l := lab{outbox.Store{DB: pgtest.DB{Pool: pool}}, t, pool, apitest.Serve(t, pool)}
 	open := map[pipeline.Kind]func(context.Context, pipeline.Sink, pipeline.Keys) (pipeline.Writer, error){
@@ -74,18 +75,18 @@ func newLab(t *testing.T) lab {
 
 func (l lab) exec(sql string, args ...any) {
 	_, err := l.pool.Exec(l.t.Context(), sql, args...)
-	must(l.t, err)
+	testkit.NoError(l.t, err)
 }
 
 // addSink adds a sink and waits for its backfill. If from is set, the backfill starts at that time.
 func (l lab) addSink(name, to string, from *time.Time) {
-	must(l.t, l.Add(l.t.Context(), pipeline.Sink{Name: name, To: to, Every: 1, MaxBacklog: 1 << 40}, from, false))
+	testkit.NoError(l.t, l.Add(l.t.Context(), pipeline.Sink{Name: name, To: to, Every: 1, MaxBacklog: 1 << 40}, from, false))
 	l.awaitSink(name)
 }
 
 func (l lab) awaitSink(name string) {
 	var w pipeline.Wait
-	must(l.t, poll.Until(l.t.Context(), 100*time.Millisecond, func(ctx context.Context) (bool, error) {
+	testkit.NoError(l.t, poll.Until(l.t.Context(), 100*time.Millisecond, func(ctx context.Context) (bool, error) {
 		all, err := l.List(ctx)
 		s, _ := all.Named(name)
 		if s.Error != "" {
@@ -107,15 +108,15 @@ func (l lab) measureEnrollmentRate(callers int, next *atomic.Int64) float64 {
 			return err
 		})
 	}
-	must(l.t, all.Wait())
+	testkit.NoError(l.t, all.Wait())
 	return float64(next.Load()-before) / time.Since(began).Seconds()
 }
 
 func TestSpeed_newUnits(t *testing.T) { //nolint:paralleltest // a benchmark needs the whole machine
 	l := newLab(t)
 	c, err := client.NewWith([]string{l.node.URL}, client.Options{})
-	must(t, err)
-	must(t, simulation.Install(t.Context(), c, simulation.Samples()))
+	testkit.NoError(t, err)
+	testkit.NoError(t, simulation.Install(t.Context(), c, simulation.Samples()))
 	triggers := func(how string) {
 		l.exec(`ALTER TABLE unit ` + how + ` TRIGGER send_insert; ALTER TABLE assignment ` + how + ` TRIGGER send_insert`)
 	}
@@ -123,10 +124,10 @@ func TestSpeed_newUnits(t *testing.T) { //nolint:paralleltest // a benchmark nee
 		name  string
 		begin func()
 	}{
-		{"without triggers", func() { must(t, l.Remove(t.Context(), "lake")); triggers("DISABLE") }},
+		{"without triggers", func() { testkit.NoError(t, l.Remove(t.Context(), "lake")); triggers("DISABLE") }},
 		{"no sink", func() { triggers("ENABLE") }},
 		{"an active sink", func() { l.addSink("lake", t.TempDir(), new(time.Now())) }},
-		{"a paused sink", func() { must(t, l.Pause(t.Context(), "lake", true)) }},
+		{"a paused sink", func() { testkit.NoError(t, l.Pause(t.Context(), "lake", true)) }},
 	}
 	const rounds = 5
 	var next atomic.Int64
@@ -152,7 +153,7 @@ func TestSpeed_out(t *testing.T) { //nolint:paralleltest // a benchmark needs th
 	servers[0].to, servers[3].to = t.TempDir(), nowhere.URL
 	for _, s := range servers {
 		l.addSink(s.name, s.to, nil)
-		must(t, l.Pause(t.Context(), s.name, true))
+		testkit.NoError(t, l.Pause(t.Context(), s.name, true))
 	}
 	l.exec(`
 INSERT INTO event (id, unit_key, type, occurred_at, received_at, items_total, discounts, currency, order_id, properties)
@@ -166,20 +167,20 @@ FROM generate_series(1, $1) i`, rows)
 	}
 	t.Logf("%-10s %7.0f rows/s", "COPY", rate(func() {
 		f, err := os.Create(filepath.Join(t.TempDir(), "events"))
-		must(t, err)
+		testkit.NoError(t, err)
 		defer f.Close()
-		must(t, l.pool.AcquireFunc(t.Context(), func(c *pgxpool.Conn) error {
+		testkit.NoError(t, l.pool.AcquireFunc(t.Context(), func(c *pgxpool.Conn) error {
 			_, err := c.Conn().PgConn().CopyTo(t.Context(), f, `COPY event TO STDOUT`)
 			return err
 		}))
-		must(t, f.Sync())
+		testkit.NoError(t, f.Sync())
 	}))
 	all, err := l.List(t.Context())
-	must(t, err)
+	testkit.NoError(t, err)
 	t.Logf("the backlog is %d bytes a row", all.Sinks[0].Backlog/rows)
 	for _, s := range servers {
-		changes := rate(func() { must(t, l.Pause(t.Context(), s.name, false)); l.awaitSink(s.name) })
-		copied := rate(func() { must(t, l.Replay(t.Context(), s.name, nil)); l.awaitSink(s.name) })
+		changes := rate(func() { testkit.NoError(t, l.Pause(t.Context(), s.name, false)); l.awaitSink(s.name) })
+		copied := rate(func() { testkit.NoError(t, l.Replay(t.Context(), s.name, nil)); l.awaitSink(s.name) })
 		t.Logf("%-10s %7.0f rows/s of changes, %7.0f rows/s of backfill", s.name, changes, copied)
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/failover"
 	"github.com/xpd-platform/xpd/internal/poll"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/simulation"
 	"github.com/xpd-platform/xpd/simulation/clustertest"
@@ -43,24 +44,17 @@ func startOnHosts(t *testing.T, settings ...string) bed {
 	}
 	network, err := netns.New(t.Context(), 6)
 	b := bed{t: t, network: network}
-	b.must(err)
-	t.Cleanup(func() { b.must(network.Close()) })
+	testkit.NoError(b.t, err)
+	t.Cleanup(func() { testkit.NoError(b.t, network.Close()) })
 	o := localcluster.Options{SecondSiteNodes: 3, Secure: true, Settings: settings}
 	for i, h := range network.Hosts() {
 		o.Hosts = append(o.Hosts, localcluster.Host{Address: h.Address, Command: h.Command()})
 		if i >= 3 {
-			b.must(network.DelayTo(t.Context(), h.ID, roundTrip, "n1", "n2", "n3"))
+			testkit.NoError(b.t, network.DelayTo(t.Context(), h.ID, roundTrip, "n1", "n2", "n3"))
 		}
 	}
 	b.Cluster = clustertest.Start(t, o, "backup-passphrase = 0123456789abcdef0123456789abcdef\n")
 	return b
-}
-
-func (b bed) must(err error) {
-	b.t.Helper()
-	if err != nil {
-		b.t.Fatal(err)
-	}
 }
 
 // step runs a fault under load, and waits until both sites are healthy again.
@@ -75,7 +69,7 @@ func (b bed) runUnderLoad(mayFail bool, script func(step)) simulation.Report {
 		script(func(name string, fault func()) {
 			ctx, cancel := context.WithTimeout(ctx, faulttest.Patience)
 			defer cancel()
-			b.must(s.Disturb(ctx, name, func(context.Context) error { fault(); return nil }))
+			testkit.NoError(b.t, s.Disturb(ctx, name, func(context.Context) error { fault(); return nil }))
 		})
 		return nil
 	})
@@ -95,12 +89,12 @@ func (b bed) awaitHealthy() {
 	b.t.Helper()
 	ctx, cancel := context.WithTimeout(b.t.Context(), faulttest.Patience)
 	defer cancel()
-	b.must(b.WaitReady(ctx))
+	testkit.NoError(b.t, b.WaitReady(ctx))
 }
 
 func (b bed) clientOf(site string) *client.Client {
 	c, err := b.SiteClient(site)
-	b.must(err)
+	testkit.NoError(b.t, err)
 	return c
 }
 
@@ -193,14 +187,14 @@ func (b bed) awaitQuery(ids []pgcluster.NodeID, sql, want string) {
 
 func (b bed) cutLink() {
 	for _, id := range b.nodesOf(east) {
-		b.must(b.network.CutOneWay(b.t.Context(), id, b.nodesOf(west)...))
+		testkit.NoError(b.t, b.network.CutOneWay(b.t.Context(), id, b.nodesOf(west)...))
 	}
 	for _, id := range b.nodesOf(west) {
-		b.must(b.network.CutOneWay(b.t.Context(), id, b.nodesOf(east)...))
+		testkit.NoError(b.t, b.network.CutOneWay(b.t.Context(), id, b.nodesOf(east)...))
 	}
 }
 
-func (b bed) restoreLinks() { b.must(b.network.Unblock(b.t.Context())) }
+func (b bed) restoreLinks() { testkit.NoError(b.t, b.network.Unblock(b.t.Context())) }
 
 // forbidClones returns a function that fails the test if a node's data directory has been replaced in the meantime.
 func (b bed) forbidClones() (check func()) {
@@ -208,7 +202,7 @@ func (b bed) forbidClones() (check func()) {
 	for _, m := range b.Members() {
 		path := filepath.Join(b.Dir(), string(m.ID), "pg", "data")
 		dir, err := os.Open(path)
-		b.must(err)
+		testkit.NoError(b.t, err)
 		before[path] = dir
 	}
 	return func() {
@@ -227,8 +221,8 @@ func (b bed) forbidClones() (check func()) {
 func (b bed) enableBackups() {
 	b.t.Helper()
 	repository := filepath.Join(filepath.Dir(b.Dir()), "repository")
-	b.must(os.Mkdir(repository, 0o777))
-	b.must(os.Chmod(repository, 0o777))
+	testkit.NoError(b.t, os.Mkdir(repository, 0o777))
+	testkit.NoError(b.t, os.Chmod(repository, 0o777))
 	b.pgctl(east, "backup set --yes --repository "+repository)
 	b.awaitHealthy()
 	b.awaitOutput(east, "doctor", "archive_mode")

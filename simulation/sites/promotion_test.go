@@ -12,6 +12,7 @@ import (
 
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/failover"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/simulation"
 	"github.com/xpd-platform/xpd/simulation/clustertest"
@@ -21,7 +22,7 @@ import (
 // assign requests a user's treatments from one node.
 func (b bed) assign(id pgcluster.NodeID, user string) error {
 	c, err := b.NodeClient(id)
-	b.must(err)
+	testkit.NoError(b.t, err)
 	_, err = c.Treatments(b.t.Context(), client.Unit{Type: "user", ID: user})
 	return err
 }
@@ -46,15 +47,15 @@ func TestPromotion_afterLossOfSite(t *testing.T) { //nolint:paralleltest // a cl
 				active, standby := b.roles()
 				primary := b.statusOf(active).Primary
 				for _, id := range b.nodesOf(active, primary) {
-					b.must(b.KillNode(t.Context(), id))
+					testkit.NoError(b.t, b.KillNode(t.Context(), id))
 				}
 				b.awaitQuery(b.nodesOf(standby), "SELECT pg_last_wal_receive_lsn() >= '"+b.query(primary, "SELECT pg_current_wal_flush_lsn()")+"'", "t")
 				b.cutLink()
-				b.must(b.KillNode(t.Context(), primary))
+				testkit.NoError(b.t, b.KillNode(t.Context(), primary))
 				b.promote(standby)
 				b.restoreLinks()
 				for _, id := range b.nodesOf(active) {
-					b.must(b.StartNode(id))
+					testkit.NoError(b.t, b.StartNode(id))
 				}
 			})
 		}
@@ -65,12 +66,12 @@ func TestPromotion_afterLossOfSite(t *testing.T) { //nolint:paralleltest // a cl
 // The old site keeps running, fails over, and archives its new timeline in the repository that both sites use.
 func TestPromotion_withSplitBrain(t *testing.T) { //nolint:paralleltest // see above
 	b := startOnHosts(t)
-	b.must(simulation.Install(t.Context(), b.clientOf(west), simulation.Samples()))
+	testkit.NoError(b.t, simulation.Install(t.Context(), b.clientOf(west), simulation.Samples()))
 	b.enableBackups()
 	defer b.forbidClones()()
 	const stored = "SELECT count(*) FROM unit WHERE id = 'lost'"
 	b.cutLink()
-	b.must(b.assign("n1", "lost"))
+	testkit.NoError(b.t, b.assign("n1", "lost"))
 	b.pgctl(east, "switchover --yes")
 	// pg_rewind 15 cannot rewind a standby whose last checkpoint precedes its timeline, so xpd would clone that standby.
 	const checkpointSQL = "CHECKPOINT; SELECT timeline_id FROM pg_control_checkpoint()"
@@ -108,7 +109,7 @@ func TestPromotion_ofDiscardedSite(t *testing.T) { //nolint:paralleltest // see 
 	b.awaitOutput(east, "doctor", "site west accepts writes too")
 	b.awaitOutput(west, "doctor", "site east accepts writes too")
 	for _, id := range b.nodesOf(west) {
-		b.must(b.KillNode(t.Context(), id))
+		testkit.NoError(b.t, b.KillNode(t.Context(), id))
 	}
 	b.awaitOutput(east, "restore --latest --cluster --dry-run", fmt.Sprintf("WAL of timeline %d.", b.timelineOf("n1")))
 	b.pgctl(east, "backup now")
@@ -118,23 +119,23 @@ func TestPromotion_ofDiscardedSite(t *testing.T) { //nolint:paralleltest // see 
 // A client that has reached the promoted site must not fail over to the old site, unless the promoted site is discarded.
 func TestPromotion_clientAvoidsUnfencedSite(t *testing.T) { //nolint:paralleltest // see above
 	b := bed{t: t, Cluster: clustertest.Start(t, localcluster.Options{Nodes: 2, SecondSiteNodes: 1}, "")}
-	b.must(simulation.Install(t.Context(), b.clientOf(east), simulation.Samples()))
+	testkit.NoError(b.t, simulation.Install(t.Context(), b.clientOf(east), simulation.Samples()))
 	b.awaitQuery(b.nodesOf(west), "SELECT count(*) FROM run", strconv.Itoa(len(simulation.Samples())))
 	both, err := b.Client()
-	b.must(err)
+	testkit.NoError(b.t, err)
 	assign := func(ctx context.Context, user string) error {
 		_, err := both.Treatments(ctx, client.Unit{Type: "user", ID: user})
 		return err
 	}
-	b.must(b.KillNode(t.Context(), "n1"))
+	testkit.NoError(b.t, b.KillNode(t.Context(), "n1"))
 	b.promote(west)
-	b.must(assign(t.Context(), "in-west"))
-	b.must(b.KillNode(t.Context(), "n2"))
+	testkit.NoError(b.t, assign(t.Context(), "in-west"))
+	testkit.NoError(b.t, b.KillNode(t.Context(), "n2"))
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	early := make(chan error, 1)
 	go func() { early <- assign(ctx, "during-start") }()
-	b.must(b.StartNode("n1"))
+	testkit.NoError(b.t, b.StartNode("n1"))
 	b.await("the old site accepts the writes of other clients", func() bool { return b.assign("n1", "unaware") == nil })
 
 	done, retries := make(chan error, 1), both.Stats().Retries
@@ -145,12 +146,12 @@ func TestPromotion_clientAvoidsUnfencedSite(t *testing.T) { //nolint:paralleltes
 		t.Errorf("a request from during the old site's start has ended with the error %v", <-early)
 	}
 	b.pgctl(east, "site remove --yes")
-	b.must(<-done)
+	testkit.NoError(b.t, <-done)
 }
 
 func (b bed) timelineOf(id pgcluster.NodeID) pgcluster.Timeline {
 	s, err := b.Status(b.t.Context(), id)
-	b.must(err)
+	testkit.NoError(b.t, err)
 	return s.Floor.Timeline
 }
 
@@ -160,8 +161,8 @@ func TestSingleNodeSites(t *testing.T) { //nolint:paralleltest // see above
 	b.pgctl(west, "reclone --yes n2")
 	b.awaitHealthy()
 	defer b.forbidClones()()
-	b.must(simulation.Install(t.Context(), b.clientOf(west), simulation.Samples()))
-	b.must(b.assign("n2", "forwarded"))
+	testkit.NoError(b.t, simulation.Install(t.Context(), b.clientOf(west), simulation.Samples()))
+	testkit.NoError(b.t, b.assign("n2", "forwarded"))
 	b.pgctl(east, "settings set --yes work_mem=9MB")
 	b.awaitQuery(b.nodesOf(west), "SHOW work_mem", "9MB")
 	b.pgctl(west, "settings set --yes --k 0")
@@ -171,9 +172,9 @@ func TestSingleNodeSites(t *testing.T) { //nolint:paralleltest // see above
 
 	b.pgctl(west, "site switchover --yes")
 	b.awaitHealthy()
-	b.must(b.KillNode(t.Context(), "n2"))
+	testkit.NoError(b.t, b.KillNode(t.Context(), "n2"))
 	b.promote(east)
-	b.must(b.StartNode("n2"))
+	testkit.NoError(b.t, b.StartNode("n2"))
 	b.awaitHealthy()
 	paused, err := b.clientOf(west).MoveExperiment(t.Context(), simulation.Samples()[0].Key, client.Pause, 0)
 	if err != nil || paused.Version < 1_000_000 {

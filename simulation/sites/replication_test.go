@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
@@ -13,7 +14,7 @@ func TestStandbySite_followsFailoversAndReplacesRelay(t *testing.T) { //nolint:p
 	// replaceRelay breaks the relay, and waits until another node streams through the only connection between the sites.
 	replaceRelay := func(fault func(pgcluster.NodeID) error) pgcluster.NodeID {
 		relay, primary := b.statusOf(west).Site.Relay, b.statusOf(east).Primary
-		b.must(fault(relay))
+		testkit.NoError(b.t, fault(relay))
 		b.awaitQuery([]pgcluster.NodeID{primary}, "SELECT count(*) = 1 AND bool_and(state = 'streaming' AND application_name NOT LIKE '%"+
 			string(relay)+"') FROM pg_stat_replication WHERE application_name LIKE 'site:%'", "t")
 		return relay
@@ -21,13 +22,13 @@ func TestStandbySite_followsFailoversAndReplacesRelay(t *testing.T) { //nolint:p
 	b.runUnderLoad(true, func(step step) {
 		step("failover", func() {
 			primary := b.statusOf(east).Primary
-			b.must(b.KillPostgres(primary))
+			testkit.NoError(b.t, b.KillPostgres(primary))
 			b.awaitWriter(primary)
 		})
 		step("relay's host killed", func() {
-			b.must(b.StartNode(replaceRelay(func(id pgcluster.NodeID) error { return b.KillNode(t.Context(), id) })))
+			testkit.NoError(b.t, b.StartNode(replaceRelay(func(id pgcluster.NodeID) error { return b.KillNode(t.Context(), id) })))
 		})
-		step("relay's xpd killed, while its PostgreSQL holds the slot", func() { b.must(b.StartNode(replaceRelay(b.KillXPD))) })
+		step("relay's xpd killed, while its PostgreSQL holds the slot", func() { testkit.NoError(b.t, b.StartNode(replaceRelay(b.KillXPD))) })
 		step("relay cannot reach PostgreSQL of the primary", func() {
 			replaceRelay(func(id pgcluster.NodeID) error {
 				return b.network.Block(t.Context(), id, pgcluster.DefaultPGPort, b.nodesOf(east)...)
@@ -38,14 +39,14 @@ func TestStandbySite_followsFailoversAndReplacesRelay(t *testing.T) { //nolint:p
 			const exists = "SELECT to_regclass('discarded') IS NOT NULL"
 			primary := b.statusOf(east).Primary
 			b.pgctl(east, "pause --yes --for 5m --reason test")
-			b.must(b.network.CutOneWay(t.Context(), primary, b.nodesOf(east, primary)...))
+			testkit.NoError(b.t, b.network.CutOneWay(t.Context(), primary, b.nodesOf(east, primary)...))
 			b.expectQuery(primary, "SET synchronous_commit = local; CREATE TABLE discarded AS SELECT 1", "")
 			b.awaitQuery(b.nodesOf(west), exists, "t")
-			b.must(b.KillNode(t.Context(), primary))
+			testkit.NoError(b.t, b.KillNode(t.Context(), primary))
 			b.pgctl(east, "resume --yes")
 			b.awaitQuery(b.nodesOf(west), exists, "f")
 			b.restoreLinks()
-			b.must(b.StartNode(primary))
+			testkit.NoError(b.t, b.StartNode(primary))
 		})
 	})
 }

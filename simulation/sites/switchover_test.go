@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/xpd-platform/xpd/failover"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/simulation/faulttest"
 )
@@ -76,18 +77,18 @@ func TestSwitchover_survivesLossOfNodeAtEachStep(t *testing.T) { //nolint:parall
 func (b bed) killDuringSwitchover(phase failover.Phase, victim string) {
 	active, standby := b.roles()
 	from, err := b.clientOf(active).Cluster(b.t.Context())
-	b.must(err)
+	testkit.NoError(b.t, err)
 	to, err := b.clientOf(standby).Cluster(b.t.Context())
-	b.must(err)
+	testkit.NoError(b.t, err)
 	nodes := map[string]pgcluster.NodeID{"primary": from.Primary, "relay": to.Site.Relay, "old site's leader": from.Leader, "new site's leader": to.Leader}
 	b.startSwitchover(phase)
 	s := b.statusOf(standby)
 	if nodes["candidate"] = s.Primary; s.Op != nil {
 		nodes["candidate"] = s.Op.To
 	}
-	b.must(b.KillNode(b.t.Context(), nodes[victim]))
+	testkit.NoError(b.t, b.KillNode(b.t.Context(), nodes[victim]))
 	b.awaitWriter(nodes[victim])
-	b.must(b.StartNode(nodes[victim]))
+	testkit.NoError(b.t, b.StartNode(nodes[victim]))
 }
 
 func TestSwitchover_survivesLossOfLink(t *testing.T) { //nolint:paralleltest // see above

@@ -16,6 +16,7 @@ import (
 
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/internal/poll"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/simulation/clustertest"
 	"github.com/xpd-platform/xpd/simulation/internal/enginetest"
@@ -43,10 +44,10 @@ type cluster struct {
 
 func startCluster(t *testing.T) *cluster {
 	t.Helper()
-	must(t, netns.Probe(t.Context()))
+	testkit.NoError(t, netns.Probe(t.Context()))
 	network, err := netns.New(t.Context(), 3)
-	must(t, err)
-	t.Cleanup(func() { must(t, network.Close()) })
+	testkit.NoError(t, err)
+	t.Cleanup(func() { testkit.NoError(t, network.Close()) })
 	o := localcluster.Options{
 		Secure: true, Endpoints: true, Flags: map[pgcluster.NodeID][]string{},
 		Settings: []string{"max_wal_size=128MB", "wal_keep_size=64MB"}, // pg_wal reaches its steady size early
@@ -58,7 +59,7 @@ func startCluster(t *testing.T) *cluster {
 	c := &cluster{Cluster: clustertest.Start(t, o, "backup-passphrase = test passphrase\nshop.password = "+password+"\n"), network: network}
 	c.engine = enginetest.Program(t)
 	c.api, err = c.Client()
-	must(t, err)
+	testkit.NoError(t, err)
 	return c
 }
 
@@ -68,7 +69,7 @@ func (c *cluster) sharedPath(name string) string { return filepath.Join(filepath
 func (c *cluster) makeSharedDir(t *testing.T, name string) string {
 	t.Helper()
 	dir := c.sharedPath(name)
-	must(t, errors.Join(os.Mkdir(dir, 0o700), os.Chmod(dir, 0o777)))
+	testkit.NoError(t, errors.Join(os.Mkdir(dir, 0o700), os.Chmod(dir, 0o777)))
 	return dir
 }
 
@@ -113,9 +114,9 @@ func (c *cluster) queryNode(ctx context.Context, id pgcluster.NodeID, database, 
 func (c *cluster) queryPrimary(ctx context.Context, t *testing.T, database, sql string) map[string]string {
 	t.Helper()
 	primary, err := c.Primary(ctx)
-	must(t, err)
+	testkit.NoError(t, err)
 	pairs, err := c.queryNode(ctx, primary, database, sql)
-	must(t, err)
+	testkit.NoError(t, err)
 	return pairs
 }
 
@@ -174,15 +175,8 @@ func (c *cluster) awaitRows(t *testing.T, name string, acknowledged map[string]s
 func writeYAML(t *testing.T, text string) (path string) {
 	t.Helper()
 	path = filepath.Join(t.TempDir(), "input.yaml")
-	must(t, os.WriteFile(path, []byte(text), 0o600))
+	testkit.NoError(t, os.WriteFile(path, []byte(text), 0o600))
 	return path
-}
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }
 
 // eventually waits until check succeeds, and otherwise fails the test with the last error.

@@ -11,6 +11,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/jackc/pgx/v5"
 
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/pipeline"
 	"github.com/xpd-platform/xpd/simulation/internal/enginetest"
 	"github.com/xpd-platform/xpd/simulation/readback"
@@ -32,7 +33,7 @@ func (c *cluster) verifySink(t *testing.T) {
 	t.Helper()
 	c.runProgram(t, "xpd", "sink", "wait", sinkName)
 	exported, err := readback.Parquet(c.sharedPath(sinkName))
-	must(t, err)
+	testkit.NoError(t, err)
 	tables := pipeline.Current(exported.Records, exported.Through)
 	events, assignments, exposures := map[string]string{}, map[string]string{}, map[string]string{}
 	for _, r := range tables["events"] {
@@ -68,7 +69,7 @@ func (c *cluster) verifyReports(ctx context.Context, t *testing.T) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(ctx, waitTimeout)
 	defer cancel()
-	must(t, enginetest.CheckReports(ctx, c.Cluster))
+	testkit.NoError(t, enginetest.CheckReports(ctx, c.Cluster))
 }
 
 // verifyRestore restores the whole cluster to the restore point of verifyBackups. The columnar copies must forget a later order.
@@ -77,13 +78,13 @@ func (c *cluster) verifyRestore(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 2*waitTimeout)
 	defer cancel()
 	discarded, err := enginetest.AddBuyer(ctx, c.Cluster, c.engine)
-	must(t, err)
+	testkit.NoError(t, err)
 	primary, err := c.Primary(ctx)
-	must(t, err)
+	testkit.NoError(t, err)
 	c.runProgram(t, "pgctl", "restore", "--cluster", "--primary", string(primary), "--restore-point=end")
-	must(t, c.WaitReady(ctx))
+	testkit.NoError(t, c.WaitReady(ctx))
 	c.verifyReports(ctx, t)
-	must(t, discarded.AwaitAbsence(ctx))
+	testkit.NoError(t, discarded.AwaitAbsence(ctx))
 	t.Log("every engine's report matches the primary's rows after a restore of the cluster")
 }
 
@@ -110,15 +111,15 @@ func (c *cluster) verifyBackups(t *testing.T) {
 	dir := c.sharedPath("restored")
 	c.runProgram(t, "pgctl", "restore", "--to", dir, "--restore-point=end")
 	defer func() {
-		must(t, exec.Command("sh", "-c", `kill -QUIT $(head -1 "$0")`, filepath.Join(dir, "data", "postmaster.pid")).Run())
+		testkit.NoError(t, exec.Command("sh", "-c", `kill -QUIT $(head -1 "$0")`, filepath.Join(dir, "data", "postmaster.pid")).Run())
 	}()
 	config, err := pgx.ParseConfig("user=xpd_admin port=5432 host=" + dir)
-	must(t, err)
+	testkit.NoError(t, err)
 	for _, table := range []struct{ name, database, sql string }{
 		{"assignments", "xpd", assignmentsSQL}, {"exposures", "xpd", exposuresSQL}, {"events", "xpd", eventsSQL}, {"orders", "shop", ordersSQL},
 	} {
 		restored, err := queryPairs(t.Context(), config, table.database, table.sql)
-		must(t, err)
+		testkit.NoError(t, err)
 		expectSameRows(t, "the restored "+table.name, c.queryPrimary(t.Context(), t, table.database, table.sql), restored)
 	}
 }

@@ -15,6 +15,7 @@ import (
 
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/internal/access"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/simulation/clustertest"
 	"github.com/xpd-platform/xpd/simulation/internal/edgeproc"
 )
@@ -57,11 +58,11 @@ func startEdges(ctx context.Context, t *testing.T, c *cluster) *edgeUsers {
 			Program: clustertest.Program(t, "xpd"), Servers: c.URLs(), Dir: c.sharedPath(edgeName(i)), Flags: []string{smallCache, "--timeout=30s"},
 			CAFile: c.CAFile(), TokenFile: tokenFile,
 		})
-		must(t, err)
+		testkit.NoError(t, err)
 		t.Cleanup(process.Kill)
 		eventually(ctx, t, func(ctx context.Context) error { _, err := process.Await(ctx, edgeproc.Status.IsIdle); return err })
 		address, err := url.Parse(process.URL)
-		must(t, err)
+		testkit.NoError(t, err)
 		e.edges, addresses = append(e.edges, process), append(addresses, address)
 	}
 	var turn atomic.Int64
@@ -69,7 +70,7 @@ func startEdges(ctx context.Context, t *testing.T, c *cluster) *edgeUsers {
 	t.Cleanup(balancer.Close)
 	var err error
 	e.api, err = client.NewWith([]string{balancer.URL}, client.Options{HTTP: balancer.Client(), Strict: true, Exposures: -1})
-	must(t, err)
+	testkit.NoError(t, err)
 	return e
 }
 

@@ -13,6 +13,8 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+
+	"github.com/xpd-platform/xpd/internal/testkit"
 )
 
 const (
@@ -82,10 +84,10 @@ func (u resourceUsage) sample(ctx context.Context, t *testing.T, c *cluster, edg
 
 	for i, process := range edge.edges {
 		response, err := process.HTTP.Get(process.URL + "/metrics")
-		must(t, err)
+		testkit.NoError(t, err)
 		metrics, err := io.ReadAll(response.Body)
-		must(t, err)
-		must(t, response.Body.Close())
+		testkit.NoError(t, err)
+		testkit.NoError(t, response.Body.Close())
 		u.addProcess(t, edgeName(i), string(metrics))
 		u.add(edgeName(i)+" spool (MB)", diskUse(c.sharedPath(edgeName(i))), 4)
 	}
@@ -138,7 +140,7 @@ func diskUse(path string) (size float64) {
 func parseNumber(t *testing.T, text string) float64 {
 	t.Helper()
 	number, err := strconv.ParseFloat(text, 64)
-	must(t, err)
+	testkit.NoError(t, err)
 	return number
 }
 

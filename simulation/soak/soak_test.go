@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/simulation"
 	"github.com/xpd-platform/xpd/simulation/faulttest"
 )
@@ -54,9 +55,9 @@ func TestSoak(t *testing.T) { //nolint:paralleltest // the test needs all CPUs
 		faults := injector{Session: s, cluster: c, edge: edge.edges[0], random: rand.New(rand.NewPCG(seed, 0))}
 		start := time.Now()
 		for round := 1; round <= rounds; round++ {
-			must(t, s.Hold(ctx, time.Until(start.Add(time.Duration(round)*interval))))
+			testkit.NoError(t, s.Hold(ctx, time.Until(start.Add(time.Duration(round)*interval))))
 			usage.sample(ctx, t, c, edge)
-			must(t, faults.injectNext(ctx))
+			testkit.NoError(t, faults.injectNext(ctx))
 			for _, r := range clients {
 				r.awaitSuccess(ctx, t)
 			}

@@ -13,6 +13,7 @@ import (
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5/pgxpool"
 
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/simulation/localcluster"
 )
 
@@ -33,11 +34,11 @@ func newApplication(t *testing.T, c *cluster) *application {
 	eventually(t.Context(), t, func(ctx context.Context) error { _, err := localcluster.WaitEndpoints(ctx, c.Cluster); return err })
 	dsn := c.runProgram(t, "pgctl", "dsn", "--endpoint=pooled", "--user=shop", "--database=shop", "--ssl-root-cert", c.CAFile())
 	pool, err := pgxpool.New(t.Context(), dsn+"&default_query_exec_mode=exec&password="+password)
-	must(t, err)
+	testkit.NoError(t, err)
 	t.Cleanup(pool.Close)
 	eventually(t.Context(), t, pool.Ping)
 	_, err = pool.Exec(t.Context(), "CREATE TABLE orders (id text PRIMARY KEY, total bigint)")
-	must(t, err)
+	testkit.NoError(t, err)
 	return &application{pool: pool, orders: map[string]string{}}
 }
 
@@ -64,7 +65,7 @@ type feed struct {
 func newFeed(t *testing.T, c *cluster) *feed {
 	t.Helper()
 	f := &feed{dir: c.makeSharedDir(t, "feed"), orders: map[string]string{}}
-	must(t, f.writeFile(t.Context()))
+	testkit.NoError(t, f.writeFile(t.Context()))
 	c.runProgram(t, "xpd", "feed", "apply", writeYAML(t, `
 name: orders
 schedule: every 1m

@@ -11,6 +11,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/xpd-platform/xpd/internal/pgtest"
+	"github.com/xpd-platform/xpd/internal/testkit"
 )
 
 // The layout benchmark is a model of one table with a random key. Every number of rows is divided by layoutScale. The WAL per
@@ -53,7 +54,7 @@ func TestLayouts(t *testing.T) { //nolint:paralleltest // it measures the server
 			fmt.Fprintf(w, "%d days\t%s\t%s\n", days, l.name, m.measure(days*rowsPerDay))
 		}
 	}
-	must(t, w.Flush())
+	testkit.NoError(t, w.Flush())
 	t.Log("\n" + table.String())
 }
 
@@ -73,12 +74,12 @@ type layoutModel struct {
 func (m *layoutModel) exec(format string, args ...any) {
 	m.t.Helper()
 	_, err := m.pool.Exec(m.t.Context(), fmt.Sprintf(format, args...))
-	must(m.t, err)
+	testkit.NoError(m.t, err)
 }
 
 func (m *layoutModel) walPosition() (n float64) {
 	m.t.Helper()
-	must(m.t, m.pool.QueryRow(m.t.Context(), `SELECT (pg_current_wal_insert_lsn() - '0/0')::float8`).Scan(&n))
+	testkit.NoError(m.t, m.pool.QueryRow(m.t.Context(), `SELECT (pg_current_wal_insert_lsn() - '0/0')::float8`).Scan(&n))
 	return n
 }
 

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/simulation/clustertest"
 	"github.com/xpd-platform/xpd/simulation/faulttest"
 	"github.com/xpd-platform/xpd/simulation/localcluster"
@@ -19,11 +20,11 @@ func TestOutage(t *testing.T) { //nolint:paralleltest // the test needs the whol
 	}
 	const before, outage, after, period, rate = 10 * time.Second, time.Minute, 20 * time.Second, 5 * time.Second, 200
 	dir, err := faulttest.MakeDir("")
-	must(t, err)
-	t.Cleanup(func() { must(t, os.RemoveAll(dir)) })
+	testkit.NoError(t, err)
+	t.Cleanup(func() { testkit.NoError(t, os.RemoveAll(dir)) })
 	c := openScaleCluster(t, filepath.Join(dir, "cluster"), clustertest.Program(t, "xpd"), 0)
 	primary, err := c.Cluster.Primary(t.Context())
-	must(t, err)
+	testkit.NoError(t, err)
 
 	var mu sync.Mutex
 	var requests sync.WaitGroup

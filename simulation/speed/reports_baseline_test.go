@@ -9,6 +9,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/xpd-platform/xpd/internal/engine"
+	"github.com/xpd-platform/xpd/internal/testkit"
 )
 
 // onePassSQL computes the sums of a run's six metrics. It ignores order corrections, aliases and checks, so it is a lower bound.
@@ -37,7 +38,7 @@ func (b *reportBench) timeBaseline(s *engine.Session, key, by string) (seconds f
 	sql := fmt.Sprintf(onePassSQL, segment, b.queryNumber(`SELECT run_id FROM experiment WHERE key = $1`, key))
 	began := time.Now()
 	result, err := s.Query(b.t.Context(), sql)
-	must(b.t, err)
+	testkit.NoError(b.t, err)
 	for _, row := range result.Rows {
 		exposed += row[0].(int64)
 	}
@@ -50,13 +51,13 @@ func (b *reportBench) openBaseline() (s *engine.Session, stop func()) {
 	marker := filepath.Join(dir, fmt.Sprintf("users-%.0f", b.queryNumber(`SELECT count(*) FROM unit`)))
 	isNew := resetUnlessMarked(b.t, marker)
 	process, err := engine.Start(ctx, b.program, engine.Config{File: filepath.Join(dir, "baseline.duckdb"), MemoryBytes: engineMemory, SpillBytes: engineDisk})
-	must(b.t, err)
+	testkit.NoError(b.t, err)
 	b.t.Cleanup(process.Stop)
 	s, err = process.Connect(ctx)
-	must(b.t, err)
+	testkit.NoError(b.t, err)
 	b.t.Cleanup(s.Close)
 	if isNew {
-		must(b.t, s.Exec(ctx, `BEGIN;
+		testkit.NoError(b.t, s.Exec(ctx, `BEGIN;
 CREATE TABLE assignment (unit_key UUID, run_id INTEGER, treatment SMALLINT);
 CREATE TABLE exposure (unit_key UUID, run_id INTEGER, exposed_at BIGINT);
 CREATE TABLE event (unit_key UUID, occurred_at BIGINT, type TEXT, device TEXT, items_total BIGINT, value DOUBLE)`))
@@ -64,8 +65,8 @@ CREATE TABLE event (unit_key UUID, occurred_at BIGINT, type TEXT, device TEXT, i
 		b.loadBaseline(s, "exposure", "unit_key, run_id, exposed_at", engine.UUID, engine.Integer, engine.Time)
 		b.loadBaseline(s, "event", "unit_key, occurred_at, type, properties->>'device', items_total, value::bigint", // All values are whole.
 			engine.UUID, engine.Time, engine.Text, engine.Text, engine.Integer, engine.Integer)
-		must(b.t, s.Exec(ctx, `COMMIT; CHECKPOINT`))
-		must(b.t, os.WriteFile(marker, nil, 0o600))
+		testkit.NoError(b.t, s.Exec(ctx, `COMMIT; CHECKPOINT`))
+		testkit.NoError(b.t, os.WriteFile(marker, nil, 0o600))
 	}
 	return s, process.Stop
 }
@@ -73,14 +74,14 @@ CREATE TABLE event (unit_key UUID, occurred_at BIGINT, type TEXT, device TEXT, i
 func (b *reportBench) loadBaseline(s *engine.Session, table, columns string, types ...engine.Type) {
 	ctx, batch := b.t.Context(), engine.Rows{Types: types}
 	rows, err := b.pool.Query(ctx, `SELECT `+columns+` FROM `+table, pgx.QueryResultFormats{pgx.BinaryFormatCode})
-	must(b.t, err)
+	testkit.NoError(b.t, err)
 	defer rows.Close()
 	for rows.Next() {
 		if batch.Append(rows.RawValues()...); batch.Count == 100_000 {
-			must(b.t, s.Insert(ctx, table, batch))
+			testkit.NoError(b.t, s.Insert(ctx, table, batch))
 			batch.Count, batch.Data = 0, batch.Data[:0]
 		}
 	}
-	must(b.t, rows.Err())
-	must(b.t, s.Insert(ctx, table, batch))
+	testkit.NoError(b.t, rows.Err())
+	testkit.NoError(b.t, s.Insert(ctx, table, batch))
 }

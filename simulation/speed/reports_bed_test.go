@@ -20,6 +20,7 @@ import (
 
 	"github.com/xpd-platform/xpd/internal/pgtest"
 	"github.com/xpd-platform/xpd/internal/poll"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/internal/words"
 	"github.com/xpd-platform/xpd/report/content"
 	"github.com/xpd-platform/xpd/simulation/clustertest"
@@ -64,7 +65,7 @@ func (b *reportBench) open(isSingle bool) (isNew bool) {
 		kind, nodes = "node", 1
 	}
 	root, err := filepath.Abs(root)
-	must(b.t, err)
+	testkit.NoError(b.t, err)
 	b.dir, b.program = filepath.Join(root, fmt.Sprint(kind, "-", b.units)), enginetest.Program(b.t)
 	marker := filepath.Join(b.dir, "filled")
 	isNew = resetUnlessMarked(b.t, marker)
@@ -74,7 +75,7 @@ func (b *reportBench) open(isSingle bool) (isNew bool) {
 	if isNew {
 		b.fill()
 		b.forgetResults()
-		must(b.t, os.WriteFile(marker, nil, 0o600))
+		testkit.NoError(b.t, os.WriteFile(marker, nil, 0o600))
 	} else if !isSingle {
 		b.setChangeLog("ENABLE")
 		b.exec(`DROP TABLE IF EXISTS event_older`)
@@ -92,11 +93,11 @@ DELETE FROM assignment WHERE run_id IN ` + importedRunsSQL + `; DELETE FROM expo
 func resetUnlessMarked(t *testing.T, marker string) (isEmpty bool) {
 	t.Helper()
 	if _, err := os.Stat(marker); !os.IsNotExist(err) {
-		must(t, err)
+		testkit.NoError(t, err)
 		return false
 	}
-	must(t, os.RemoveAll(filepath.Dir(marker)))
-	must(t, os.MkdirAll(filepath.Dir(marker), 0o755))
+	testkit.NoError(t, os.RemoveAll(filepath.Dir(marker)))
+	testkit.NoError(t, os.MkdirAll(filepath.Dir(marker), 0o755))
 	return true
 }
 
@@ -109,14 +110,14 @@ func (b *reportBench) startCluster(nodes int) {
 		Dir: filepath.Join(b.dir, "c"), Binary: clustertest.Program(t, "xpd"), Nodes: nodes, SingleNode: nodes == 1,
 		PGBin: pgtest.BinDir(t), PGUser: "postgres", KeepPostgres: true,
 	})
-	must(t, err)
-	t.Cleanup(func() { must(t, c.Stop(context.WithoutCancel(ctx))) })
-	must(t, c.Start())
-	must(t, c.WaitReady(ctx))
+	testkit.NoError(t, err)
+	t.Cleanup(func() { testkit.NoError(t, c.Stop(context.WithoutCancel(ctx))) })
+	testkit.NoError(t, c.Start())
+	testkit.NoError(t, c.WaitReady(ctx))
 	primary, err := c.Primary(ctx)
-	must(t, err)
+	testkit.NoError(t, err)
 	admin, err := c.Admin(ctx, primary)
-	must(t, err)
+	testkit.NoError(t, err)
 	defer admin.Close(ctx)
 	b.cluster, b.pool = c, b.connect(admin.Config().ConnString()+" search_path=public statement_timeout=0 lock_timeout=0 idle_in_transaction_session_timeout=0")
 	for i, m := range c.Members() {
@@ -126,7 +127,7 @@ func (b *reportBench) startCluster(nodes int) {
 
 func (b *reportBench) connect(dsn string) *pgxpool.Pool {
 	pool, err := pgxpool.New(b.t.Context(), dsn+" pool_max_conns=16")
-	must(b.t, err)
+	testkit.NoError(b.t, err)
 	b.t.Cleanup(pool.Close)
 	return pool
 }
@@ -134,12 +135,12 @@ func (b *reportBench) connect(dsn string) *pgxpool.Pool {
 func (b *reportBench) exec(sql string) {
 	b.t.Helper()
 	_, err := b.pool.Exec(b.t.Context(), sql)
-	must(b.t, err)
+	testkit.NoError(b.t, err)
 }
 
 func (b *reportBench) queryNumber(sql string, args ...any) (n float64) {
 	b.t.Helper()
-	must(b.t, b.pool.QueryRow(b.t.Context(), `SELECT (`+sql+`)::float8`, args...).Scan(&n))
+	testkit.NoError(b.t, b.pool.QueryRow(b.t.Context(), `SELECT (`+sql+`)::float8`, args...).Scan(&n))
 	return n
 }
 
@@ -154,7 +155,7 @@ func (b *reportBench) await(description string, ok func() bool) {
 
 // checkpoint waits until every server has replayed and written all changes.
 func (b *reportBench) checkpoint() {
-	must(b.t, b.pool.AcquireFunc(b.t.Context(), func(conn *pgxpool.Conn) error {
+	testkit.NoError(b.t, b.pool.AcquireFunc(b.t.Context(), func(conn *pgxpool.Conn) error {
 		return (&Bench{Cluster: b.cluster, admin: conn.Conn()}).checkpoint(b.t.Context(), func(*pgx.Conn) error { return nil })
 	}))
 }
@@ -165,7 +166,7 @@ func (b *reportBench) forgetResults() { b.exec(`DELETE FROM report_result`) }
 func (b *reportBench) pinResults() bool {
 	tag, err := b.pool.Exec(b.t.Context(), `UPDATE report_result SET claimed_until = now() + interval '1 day', progress = NULL
 WHERE claimed_until < now() + interval '1 hour'`)
-	must(b.t, err)
+	testkit.NoError(b.t, err)
 	return tag.RowsAffected() > 0
 }
 
@@ -190,9 +191,9 @@ func (b *reportBench) resumeRefresh() {
 
 func (b *reportBench) readMetric(n reportNode, name string) float64 {
 	metrics, err := fetchPage(b.t.Context(), n.metricsURL)
-	must(b.t, err)
+	testkit.NoError(b.t, err)
 	value, err := enginetest.ParseMetric(string(metrics), name)
-	must(b.t, err)
+	testkit.NoError(b.t, err)
 	return value
 }
 
@@ -224,11 +225,11 @@ func (b *reportBench) sampleMemory() {
 			continue // The engine is off.
 		}
 		status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
-		must(b.t, err)
+		testkit.NoError(b.t, err)
 		_, rest, _ := strings.Cut(string(status), "VmHWM:")
 		var kibibytes float64
 		_, err = fmt.Sscan(rest, &kibibytes)
-		must(b.t, err)
+		testkit.NoError(b.t, err)
 		b.peakMemory = max(b.peakMemory, 1024*kibibytes)
 	}
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/simulation"
 )
 
@@ -41,12 +42,12 @@ func defineReportExperiment(key string) client.Definition {
 func (b *reportBench) installExperiments() {
 	ctx := b.t.Context()
 	api, err := client.NewWith([]string{b.nodes[0].url}, client.Options{})
-	must(b.t, err)
+	testkit.NoError(b.t, err)
 	var definitions []client.Definition
 	for _, key := range reportKeys {
 		definitions = append(definitions, defineReportExperiment(key))
 	}
-	must(b.t, simulation.Install(ctx, api, definitions))
+	testkit.NoError(b.t, simulation.Install(ctx, api, definitions))
 	b.exec(`UPDATE run SET started_at = started_at - interval '30 days'; UPDATE experiment_version SET at = at - interval '30 days';
 SELECT bump_definitions()`)
 }
@@ -114,7 +115,7 @@ func (b *reportBench) fill() {
 			return err
 		})
 	}
-	must(b.t, g.Wait())
+	testkit.NoError(b.t, g.Wait())
 	b.checkpoint()
 }
 
@@ -125,18 +126,18 @@ const versionAndTreatmentSQL = `(SELECT max(version) FROM experiment), (SELECT m
 func (b *reportBench) startImportedExperiment() (key string, archive func()) {
 	ctx, key := b.t.Context(), fmt.Sprint("imported", time.Now().Unix())
 	api, err := b.cluster.Client()
-	must(b.t, err)
+	testkit.NoError(b.t, err)
 	_, err = api.CreateLayer(ctx, key, "account")
-	must(b.t, err)
+	testkit.NoError(b.t, err)
 	_, err = api.CreateExperiment(ctx, defineReportExperiment(key))
-	must(b.t, err)
+	testkit.NoError(b.t, err)
 	_, err = api.MoveExperiment(ctx, key, client.Start, 0)
-	must(b.t, err)
+	testkit.NoError(b.t, err)
 	return key, func() {
 		_, err := api.MoveExperiment(ctx, key, client.Stop, 0)
-		must(b.t, err)
+		testkit.NoError(b.t, err)
 		_, err = api.MoveExperiment(ctx, key, client.Archive, 0)
-		must(b.t, err)
+		testkit.NoError(b.t, err)
 	}
 }
 
@@ -152,12 +153,12 @@ WITH assigned AS (
 INSERT INTO exposure (unit_key, exposed_at, run_id) SELECT unit_key, assigned_at, run_id FROM assigned`
 	ctx := b.t.Context()
 	tx, err := b.pool.Begin(ctx)
-	must(b.t, err)
+	testkit.NoError(b.t, err)
 	defer tx.Rollback(ctx) //nolint:errcheck // The rollback fails after the commit.
 	for first := 0; first < count; first += batchRows {
 		_, err := tx.Exec(ctx, batchSQL, first, min(first+batchRows, count)-1, count, key)
-		must(b.t, err)
+		testkit.NoError(b.t, err)
 	}
 	b.checkpoint()
-	must(b.t, tx.Commit(ctx))
+	testkit.NoError(b.t, tx.Commit(ctx))
 }

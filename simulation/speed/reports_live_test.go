@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/xpd-platform/xpd/internal/poll"
+	"github.com/xpd-platform/xpd/internal/testkit"
 )
 
 // sessionRate is the sessions per second in the peak hour of a day with 5 million sessions.
@@ -92,7 +93,7 @@ func (b *reportBench) sendSessions(limit time.Duration, stop <-chan struct{}) (s
 
 func (b *reportBench) sendSessionsFor(d time.Duration) []sample {
 	samples, err := b.sendSessions(d, nil)
-	must(b.t, err)
+	testkit.NoError(b.t, err)
 	return samples
 }
 
@@ -106,7 +107,7 @@ func (b *reportBench) sendSessionsDuring(limit time.Duration, work func()) (samp
 	})
 	seconds := measureSeconds(work)
 	close(stop)
-	must(b.t, g.Wait())
+	testkit.NoError(b.t, g.Wait())
 	b.logf("%.0f s, of which %.0f s under load: p99 %.1f ms", seconds, min(seconds, limit.Seconds()), p99(samples))
 	return samples
 }
@@ -137,8 +138,8 @@ func (b *reportBench) setReporting(isOn bool) {
 	if os.Getenv("XPD_REPORT_ENGINE") != program {
 		b.t.Setenv("XPD_REPORT_ENGINE", program)
 		for _, m := range b.cluster.Members() {
-			must(b.t, b.cluster.RestartXPD(b.t.Context(), m.ID))
-			must(b.t, b.cluster.WaitReady(b.t.Context()))
+			testkit.NoError(b.t, b.cluster.RestartXPD(b.t.Context(), m.ID))
+			testkit.NoError(b.t, b.cluster.WaitReady(b.t.Context()))
 		}
 	}
 	if isOn {
@@ -196,7 +197,7 @@ func (b *reportBench) measureLatencies() {
 func (b *reportBench) measureAge() {
 	var oldest time.Duration
 	watermarks, end, n := map[string]time.Time{}, time.Now().Add(b.each), 0
-	must(b.t, poll.Until(b.t.Context(), 200*time.Millisecond, func(ctx context.Context) (bool, error) {
+	testkit.NoError(b.t, poll.Until(b.t.Context(), 200*time.Millisecond, func(ctx context.Context) (bool, error) {
 		key := reportKeys[n%len(reportKeys)]
 		r, err := b.fetchReport(ctx, key, "")
 		if n++; n <= len(reportKeys) {
@@ -235,7 +236,7 @@ func (b *reportBench) measureCost() {
 		users := newPopulation(rand.Uint64())
 		users.mayBeUnenrolled = true
 		rate, err := newCaller("xpd", b.cluster.URLs(), nil, "", users).measureThroughput(b.t.Context(), Mix{New: 1}, min(b.each, 10*time.Second))
-		must(b.t, err)
+		testkit.NoError(b.t, err)
 		cost.throughputs = append(cost.throughputs, rate)
 	}
 	b.logf("New units per second: %.0f with reporting, %.0f without", on.throughputs, off.throughputs)

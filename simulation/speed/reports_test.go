@@ -11,6 +11,7 @@ import (
 	"text/tabwriter"
 	"time"
 
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/internal/words"
 )
 
@@ -24,9 +25,9 @@ func TestReports(t *testing.T) { //nolint:paralleltest // it needs the whole mac
 		t.Skip("make bench-report runs this test")
 	}
 	units, err := strconv.Atoi(cmp.Or(os.Getenv("UNITS"), "500000"))
-	must(t, err)
+	testkit.NoError(t, err)
 	each, err := time.ParseDuration(cmp.Or(os.Getenv("EACH"), "10m"))
-	must(t, err)
+	testkit.NoError(t, err)
 	isSingle := units > 1_000_000 || os.Getenv("NODES") == "1"
 	parts := []string{"rebuild", "size", "reports", "first", "pages"}
 	if !isSingle {
@@ -100,7 +101,7 @@ func describeGoal(goal string, isMet bool) string {
 func (b *reportBench) printTable() {
 	w := tabwriter.NewWriter(b.t.Output(), 0, 0, 2, ' ', 0)
 	fmt.Fprintf(w, "\n%s\n\txpd\tbaseline\tratio\tgoal\n%s\n", b.description, strings.Join(b.rows, "\n"))
-	must(b.t, w.Flush())
+	testkit.NoError(b.t, w.Flush())
 }
 
 func measureSeconds(work func()) float64 {
@@ -129,7 +130,7 @@ func (b *reportBench) timeReport(key, by string) (seconds float64, exposed int64
 	defer b.pinResults()
 	began := time.Now()
 	r, err := b.fetchReport(b.t.Context(), key, "?afresh=1&by="+by)
-	must(b.t, err)
+	testkit.NoError(b.t, err)
 	if r.Engine != "duckdb" || by != "" && len(r.Segments) < len(devices) {
 		b.t.Fatalf("the report of %s comes from %q and has %d segments", key, r.Engine, len(r.Segments))
 	}
@@ -158,7 +159,7 @@ func (b *reportBench) measureReports() {
 func (b *reportBench) requestAllReports() {
 	for _, key := range reportKeys {
 		_, err := b.fetchReport(b.t.Context(), key, "")
-		must(b.t, err)
+		testkit.NoError(b.t, err)
 	}
 }
 
@@ -177,7 +178,7 @@ func (b *reportBench) timePage(path string, repeats int) float64 {
 	for i := range took {
 		took[i] = 1000 * measureSeconds(func() {
 			_, err := fetchPage(b.t.Context(), b.nodes[0].url+path)
-			must(b.t, err)
+			testkit.NoError(b.t, err)
 		})
 	}
 	return median(took)

@@ -13,6 +13,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/xpd-platform/xpd/internal/poll"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/simulation"
 	"github.com/xpd-platform/xpd/simulation/internal/enginetest"
 	"github.com/xpd-platform/xpd/simulation/localcluster"
@@ -26,13 +27,6 @@ type scaleCluster struct {
 	program string // the path of the xpd binary
 }
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 // openScaleCluster starts the cluster in dir, and stops it at the end of the test. The cluster is filled with the given
 // number of assignments unless an earlier run has finished doing so.
 func openScaleCluster(t *testing.T, dir, program string, assignments int) scaleCluster {
@@ -41,23 +35,23 @@ func openScaleCluster(t *testing.T, dir, program string, assignments int) scaleC
 	_, err := os.Stat(marker)
 	isNew := errors.Is(err, fs.ErrNotExist)
 	if isNew {
-		must(t, os.RemoveAll(dir))
+		testkit.NoError(t, os.RemoveAll(dir))
 	}
 	// Checkpoints are ten times as frequent as by default, so that every phase includes several.
 	cluster, err := localcluster.Open(localcluster.Options{
 		Dir: dir, Binary: program, Nodes: 3, PGUser: "postgres", Settings: []string{"checkpoint_timeout=30s"},
 	})
-	must(t, err)
-	t.Cleanup(func() { must(t, cluster.Stop(context.WithoutCancel(ctx))) })
-	must(t, cluster.Start())
-	must(t, cluster.WaitReady(ctx))
+	testkit.NoError(t, err)
+	t.Cleanup(func() { testkit.NoError(t, cluster.Stop(context.WithoutCancel(ctx))) })
+	testkit.NoError(t, cluster.Start())
+	testkit.NoError(t, cluster.WaitReady(ctx))
 	b, err := New(ctx, cluster, Options{Seed: uint64(time.Now().Unix()), Progress: t.Output()})
-	must(t, err)
-	t.Cleanup(func() { must(t, b.Close(ctx)) })
+	testkit.NoError(t, err)
+	t.Cleanup(func() { testkit.NoError(t, b.Close(ctx)) })
 	c := scaleCluster{b, t, program}
 	if isNew {
 		c.fillSessions(assignments / len(simulation.Samples()))
-		must(t, os.WriteFile(marker, nil, 0o600))
+		testkit.NoError(t, os.WriteFile(marker, nil, 0o600))
 	}
 	return c
 }
@@ -65,12 +59,12 @@ func openScaleCluster(t *testing.T, dir, program string, assignments int) scaleC
 func (c scaleCluster) exec(sql string, args ...any) {
 	c.t.Helper()
 	_, err := c.admin.Exec(c.t.Context(), sql, args...)
-	must(c.t, err)
+	testkit.NoError(c.t, err)
 }
 
 func (c scaleCluster) queryNumber(sql string) (n float64) {
 	c.t.Helper()
-	must(c.t, c.admin.QueryRow(c.t.Context(), `SELECT (`+sql+`)::float8`).Scan(&n))
+	testkit.NoError(c.t, c.admin.QueryRow(c.t.Context(), `SELECT (`+sql+`)::float8`).Scan(&n))
 	return n
 }
 
@@ -82,7 +76,7 @@ func (c scaleCluster) fillSessions(sessions int) {
 	}
 	ctx, started := c.t.Context(), time.Now()
 	c.logf("Storing %d units and their assignments …", sessions)
-	must(c.t, c.fill(ctx, sessions))
+	testkit.NoError(c.t, c.fill(ctx, sessions))
 	c.logf("Storing exposures and events, after %s …", time.Since(started).Round(time.Second))
 	c.exec(`CREATE PUBLICATION filling FOR TABLE event`) // A publication keeps xpd from starting a partition.
 	defer c.exec(`DROP PUBLICATION filling`)
@@ -115,19 +109,19 @@ func (c scaleCluster) awaitCopies() {
 		if _, err := enginetest.FindPID(enginetest.Dir(c.Cluster, m.ID)); err != nil {
 			continue // XPD names a binary without an engine.
 		}
-		must(c.t, poll.Until(ctx, time.Second, func(ctx context.Context) (bool, error) {
+		testkit.NoError(c.t, poll.Until(ctx, time.Second, func(ctx context.Context) (bool, error) {
 			ready, readyErr := enginetest.ReadMetric(ctx, c.Cluster, m.ID, "ready")
 			lag, lagErr := enginetest.ReadMetric(ctx, c.Cluster, m.ID, "lag_seconds")
 			return ready == 1 && lag < 10, errors.Join(readyErr, lagErr)
 		}))
 	}
-	must(c.t, c.checkpoint(ctx, func(*pgx.Conn) error { return nil }))
+	testkit.NoError(c.t, c.checkpoint(ctx, func(*pgx.Conn) error { return nil }))
 }
 
 // awaitPartition waits until a large cluster has closed the partition with the stored events.
 func (c scaleCluster) awaitPartition() {
 	c.t.Helper()
-	must(c.t, poll.Until(c.t.Context(), time.Second, func(ctx context.Context) (done bool, err error) {
+	testkit.NoError(c.t, poll.Until(c.t.Context(), time.Second, func(ctx context.Context) (done bool, err error) {
 		err = c.admin.QueryRow(ctx, `SELECT count(*) > 1 OR max(heap_bytes) < 3e8 FROM event_partition`).Scan(&done)
 		return done, err
 	}))

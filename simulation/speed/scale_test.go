@@ -15,6 +15,7 @@ import (
 	"text/tabwriter"
 	"time"
 
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/internal/words"
 	"github.com/xpd-platform/xpd/simulation/clustertest"
 )
@@ -41,18 +42,18 @@ func TestScale(t *testing.T) { //nolint:paralleltest // the test needs the whole
 		t.Skip("make bench-scale runs this test")
 	}
 	assignments, err := strconv.Atoi(cmp.Or(os.Getenv("ASSIGNMENTS"), "20000000"))
-	must(t, err)
+	testkit.NoError(t, err)
 	each, err := time.ParseDuration(cmp.Or(os.Getenv("EACH"), "60s"))
-	must(t, err)
+	testkit.NoError(t, err)
 	rounds, err := strconv.Atoi(cmp.Or(os.Getenv("ROUNDS"), "3"))
-	must(t, err)
+	testkit.NoError(t, err)
 	program := os.Getenv("XPD")
 	if program == "" {
 		program = clustertest.Program(t, "xpd")
 	}
 	root := cmp.Or(os.Getenv("DIR"), "/var/tmp/xpd-bench-scale")
-	must(t, os.MkdirAll(root, 0o755))
-	must(t, os.RemoveAll(filepath.Join(root, "assignments-0")))
+	testkit.NoError(t, os.MkdirAll(root, 0o755))
+	testkit.NoError(t, os.RemoveAll(filepath.Join(root, "assignments-0")))
 
 	var table strings.Builder
 	w := tabwriter.NewWriter(&table, 0, 0, 2, ' ', 0)
@@ -74,7 +75,7 @@ func TestScale(t *testing.T) { //nolint:paralleltest // the test needs the whole
 			}
 		})
 	}
-	must(t, w.Flush())
+	testkit.NoError(t, w.Flush())
 	t.Log("\n" + table.String())
 }
 
@@ -103,7 +104,7 @@ func (c scaleCluster) measurePhase(phase scalePhase, each time.Duration) string 
 	stop := phase.start(c)
 	began := time.Now()
 	_, err := c.xpd.runOpenLoop(c.t.Context(), load{mix: mix, rate: scaleRate, time: scaleWarmUp})
-	must(c.t, err)
+	testkit.NoError(c.t, err)
 	walBefore, sessionsBefore := c.queryNumber(walSQL), c.xpd.population.next
 	var samples []sample
 	ended := make(chan struct{})
@@ -120,7 +121,7 @@ func (c scaleCluster) measurePhase(phase scalePhase, each time.Duration) string 
 		memory = max(memory, c.readUsage(m.ID).memory)
 	}
 	rows := stop()
-	must(c.t, cmp.Or(err, profileErr))
+	testkit.NoError(c.t, cmp.Or(err, profileErr))
 	c.t.Log(describeProfile(profile, samples))
 	l := summarise(samples)
 	ms := func(d time.Duration) float64 { return d.Seconds() * 1000 }
@@ -146,14 +147,14 @@ func (scaleCluster) startNoJob() (stop func() float64) { return func() float64 {
 func (c scaleCluster) startImport() (stop func() float64) {
 	path := filepath.Join(c.t.TempDir(), "events.csv")
 	file, err := os.Create(path)
-	must(c.t, err)
+	testkit.NoError(c.t, err)
 	w := bufio.NewWriter(file)
 	fmt.Fprintln(w, "user,event,time")
 	now := time.Now().UTC().Format(time.RFC3339)
 	for i := range 3_000_000 {
 		fmt.Fprintf(w, "import-%s-%d,imported,%s\n", now, i/2, now[:len(now)-2]+strconv.Itoa(i%2)+"Z")
 	}
-	must(c.t, cmp.Or(w.Flush(), file.Close()))
+	testkit.NoError(c.t, cmp.Or(w.Flush(), file.Close()))
 	// PostgreSQL's statistics are cheaper than counting, but they include the purchases of the load.
 	const insertedSQL = `SELECT sum(pg_stat_get_tuples_inserted(rel)) FROM event_partition`
 	before := c.queryNumber(insertedSQL)
@@ -161,7 +162,7 @@ func (c scaleCluster) startImport() (stop func() float64) {
 	cmd := exec.CommandContext(ctx, c.program, "import", "events", path, "--unit-column=user", "--type-column=event", "--occurred-at-column=time")
 	var output strings.Builder
 	cmd.Env, cmd.Stdout, cmd.Stderr = append(os.Environ(), "XPD_SERVER="+c.Cluster.URLs()[0]), &output, &output
-	must(c.t, cmd.Start())
+	testkit.NoError(c.t, cmd.Start())
 	ended := make(chan bool, 1)
 	go func() {
 		_ = cmd.Wait() // The import is expected to be killed.

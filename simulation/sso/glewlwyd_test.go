@@ -19,10 +19,9 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
 	"github.com/xpd-platform/xpd/internal/pgtest"
-	"github.com/xpd-platform/xpd/internal/poll"
+	"github.com/xpd-platform/xpd/internal/testkit"
 )
 
 const (
@@ -72,8 +71,8 @@ func newGlewlwyd(t *testing.T) *glewlwyd {
 	}
 	port := pgtest.FreePorts(t, 1)[0]
 	g := &glewlwyd{t: t, dir: t.TempDir(), api: fmt.Sprintf("http://127.0.0.1:%d/api", port)}
-	must(t, os.Mkdir(filepath.Join(g.dir, "empty"), 0o700))
-	must(t, os.WriteFile(filepath.Join(g.dir, "conf"), fmt.Appendf(nil, glewlwydConfig, port, glewlwydRoot, g.dir), 0o600))
+	testkit.NoError(t, os.Mkdir(filepath.Join(g.dir, "empty"), 0o700))
+	testkit.NoError(t, os.WriteFile(filepath.Join(g.dir, "conf"), fmt.Appendf(nil, glewlwydConfig, port, glewlwydRoot, g.dir), 0o600))
 	const addUserProperties = `UPDATE g_user_module_instance SET gumi_parameters = json_set(gumi_parameters,
 		'$.data-format.groups', json('{"multiple": true, "read": true, "write": true}'),
 		'$.data-format.verified', json('{"multiple": false, "read": true, "write": true}'));`
@@ -93,18 +92,18 @@ func (g *glewlwyd) start(redirectURLs []string) {
 	ctx, cancel := context.WithCancel(g.t.Context())
 	cmd := exec.CommandContext(ctx, glewlwydRoot+"/usr/bin/glewlwyd", "--config-file="+filepath.Join(g.dir, "conf"))
 	cmd.Stdout, cmd.Stderr, cmd.SysProcAttr = g.t.Output(), g.t.Output(), &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	must(g.t, cmd.Start())
+	testkit.NoError(g.t, cmd.Start())
 	g.stop = func() { cancel(); _ = cmd.Wait() } // Wait reports the kill
 	g.t.Cleanup(g.stop)
-	await(g.t, "Glewlwyd to start", func() bool {
+	testkit.Await(g.t, "Glewlwyd to start", func() bool {
 		resp, err := newHTTPClient(g.t, nil).Get(g.api + "/auth/scheme/")
 		return err == nil && resp.Body.Close() == nil
 	})
 
 	key, err := rsa.GenerateKey(rand.Reader, 2048)
-	must(g.t, err)
+	testkit.NoError(g.t, err)
 	public, err := x509.MarshalPKIXPublicKey(key.Public())
-	must(g.t, err)
+	testkit.NoError(g.t, err)
 	g.admin = g.logIn("admin")
 	g.call(g.admin, http.MethodPost, "/mod/plugin/", object{"module": "oidc", "name": "oidc", "display_name": "OIDC", "parameters": object{
 		"iss": g.issuer(), "jwt-type": "rsa", "jwt-key-size": "256", "jwks-show": true,
@@ -146,7 +145,7 @@ func (g *glewlwyd) logIn(name string) *http.Client {
 func (g *glewlwyd) authorize(user *http.Client, authURL string) string {
 	g.t.Helper()
 	resp, err := user.Get(authURL + "&g_continue")
-	must(g.t, err)
+	testkit.NoError(g.t, err)
 	defer resp.Body.Close()
 	return resp.Header.Get("Location")
 }
@@ -154,12 +153,12 @@ func (g *glewlwyd) authorize(user *http.Client, authURL string) string {
 func (g *glewlwyd) call(user *http.Client, method, path string, body object) {
 	g.t.Helper()
 	text, err := json.Marshal(body)
-	must(g.t, err)
+	testkit.NoError(g.t, err)
 	req, err := http.NewRequestWithContext(g.t.Context(), method, g.api+path, bytes.NewReader(text))
-	must(g.t, err)
+	testkit.NoError(g.t, err)
 	req.Header.Set("Content-Type", "application/json")
 	resp, err := user.Do(req)
-	must(g.t, err)
+	testkit.NoError(g.t, err)
 	defer resp.Body.Close()
 	if response, _ := io.ReadAll(resp.Body); resp.StatusCode != http.StatusOK {
 		g.t.Fatalf("Glewlwyd responds to %s %s with %s: %s", method, path, resp.Status, response)
@@ -170,18 +169,9 @@ func (g *glewlwyd) call(user *http.Client, method, path string, body object) {
 func newHTTPClient(t *testing.T, trust *tls.Config) *http.Client {
 	t.Helper()
 	jar, err := cookiejar.New(nil)
-	must(t, err)
+	testkit.NoError(t, err)
 	return &http.Client{
 		Jar: jar, Timeout: requestTimeout, Transport: &http.Transport{TLSClientConfig: trust, DisableKeepAlives: true},
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
-	}
-}
-
-func await(t *testing.T, what string, done func() bool) {
-	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), requestTimeout)
-	defer cancel()
-	if err := poll.Until(ctx, 50*time.Millisecond, func(context.Context) (bool, error) { return done(), nil }); err != nil {
-		t.Fatalf("waiting for %s: %v", what, err)
 	}
 }

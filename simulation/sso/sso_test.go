@@ -14,6 +14,7 @@ import (
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/failover"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/simulation/clustertest"
 	"github.com/xpd-platform/xpd/simulation/localcluster"
@@ -23,13 +24,6 @@ const (
 	requestTimeout = 2 * time.Minute
 	callbackPath   = "/console/sign-in/oidc/callback"
 )
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
 
 // user is a browser. Cookies ignore ports, so all nodes on loopback get the same cookies, as behind a load balancer.
 type user struct {
@@ -50,7 +44,7 @@ type response struct {
 func (u user) request(node int, path string, form url.Values) response {
 	u.t.Helper()
 	req, err := http.NewRequestWithContext(u.t.Context(), http.MethodGet, u.nodes[node]+path, nil)
-	must(u.t, err)
+	testkit.NoError(u.t, err)
 	if form != nil {
 		for _, cookie := range u.atXPD.Jar.Cookies(req.URL) {
 			if cookie.Name == "xpd_form" {
@@ -61,10 +55,10 @@ func (u user) request(node int, path string, form url.Values) response {
 		req.Header.Set("Content-Type", "application/x-www-form-urlencoded")
 	}
 	resp, err := u.atXPD.Do(req)
-	must(u.t, err)
+	testkit.NoError(u.t, err)
 	defer resp.Body.Close()
 	body, err := io.ReadAll(resp.Body)
-	must(u.t, err)
+	testkit.NoError(u.t, err)
 	return response{resp.StatusCode, resp.Header.Get("Location"), html.UnescapeString(string(body))}
 }
 
@@ -92,7 +86,7 @@ func (u user) authorize() string {
 func (u user) clone(c *localcluster.Cluster) user {
 	u.t.Helper()
 	root, err := url.Parse(u.nodes[0] + "/console/")
-	must(u.t, err)
+	testkit.NoError(u.t, err)
 	cookies := u.atXPD.Jar.Cookies(root)
 	u.atXPD = newHTTPClient(u.t, c.Trust())
 	u.atXPD.Jar.SetCookies(root, cookies)
@@ -109,7 +103,7 @@ func TestSignIn_atGlewlwyd(t *testing.T) {
 	c := clustertest.Start(t, localcluster.Options{Nodes: 2, Secure: true, Flags: map[pgcluster.NodeID][]string{"n1": flags, "n2": flags}},
 		"oidc.client-secret = "+clientSecret)
 	api, err := c.Client()
-	must(t, err)
+	testkit.NoError(t, err)
 	newUser := func(atProvider *http.Client) user {
 		return user{t, c.URLs(), provider, newHTTPClient(t, c.Trust()), atProvider}
 	}
@@ -135,7 +129,7 @@ func TestSignIn_atGlewlwyd(t *testing.T) {
 		bob.want(node, "/console/experiments", nil, http.StatusOK, "bob@shop.example")
 		bob.want(node, "/console/cluster", nil, http.StatusForbidden)
 		ann.want(node, "/console/access/people", nil, http.StatusOK, "bob@shop.example", "growth, platform", "admin, dba, experimenter", "analysts")
-		await(t, "the node to query its peer on behalf of the user", func() bool {
+		testkit.Await(t, "the node to query its peer on behalf of the user", func() bool {
 			return !strings.Contains(ann.want(node, "/console/cluster/reach", nil, http.StatusOK).text, "no response")
 		})
 	}
@@ -145,7 +139,7 @@ func TestSignIn_atGlewlwyd(t *testing.T) {
 	copied := ann.clone(c)
 	copied.want(1, "/console/cluster", nil, http.StatusOK)
 	ann.want(0, "/console/sign-out", url.Values{}, http.StatusSeeOther)
-	await(t, "the sign-out to reach the other node", func() bool { return copied.request(1, "/console/cluster", nil).status == http.StatusSeeOther })
+	testkit.Await(t, "the sign-out to reach the other node", func() bool { return copied.request(1, "/console/cluster", nil).status == http.StatusSeeOther })
 }
 
 // checkApproval checks that all nodes accept an approval by a user who has roles only through a group, until an admin
@@ -154,21 +148,21 @@ func checkApproval(t *testing.T, c *localcluster.Cluster, api *client.Client, ad
 	t.Helper()
 	ctx, all := t.Context(), []experiment.SlotRange{{From: 0, To: 10_000}}
 	_, err := api.Targets().PutDomain(ctx, experiment.Domain{Key: "prices", Slots: all, SecondPerson: true}, 0)
-	must(t, err)
+	testkit.NoError(t, err)
 	_, err = api.Targets().CreateLayer(ctx, experiment.Layer{Key: "prices", UnitType: "user", Domain: "prices"})
-	must(t, err)
+	testkit.NoError(t, err)
 	draft, err := api.CreateExperiment(ctx, experiment.Definition{
 		Key: "dearer", Layer: "prices", Slots: all, Treatments: []experiment.Treatment{{Key: "old", Control: true, Weight: 1}, {Key: "new", Weight: 1}},
 	})
-	must(t, err)
+	testkit.NoError(t, err)
 	awaitApproval := func(lapsed bool) {
 		t.Helper()
 		for _, m := range c.Members() {
 			node, err := c.NodeClient(m.ID)
-			must(t, err)
-			await(t, fmt.Sprintf("%s to report the approval with lapsed=%t", m.ID, lapsed), func() bool {
+			testkit.NoError(t, err)
+			testkit.Await(t, fmt.Sprintf("%s to report the approval with lapsed=%t", m.ID, lapsed), func() bool {
 				review, err := node.Approvals().Get(t.Context(), "dearer")
-				must(t, err)
+				testkit.NoError(t, err)
 				return len(review.Agreements) == 1 && review.Agreements[0].By == "bob@shop.example" && review.Waits == lapsed
 			})
 		}
@@ -181,9 +175,9 @@ func checkApproval(t *testing.T, c *localcluster.Cluster, api *client.Client, ad
 	admin.want(1, "/console/access/people", url.Values{"name": {"bob@shop.example"}}, http.StatusSeeOther)
 	awaitApproval(true)
 	approver.want(0, "/console/experiments", nil, http.StatusSeeOther)
-	await(t, "both changes to be in the audit log", func() bool {
+	testkit.Await(t, "both changes to be in the audit log", func() bool {
 		entries, err := api.ClusterAudit(t.Context(), 100)
-		must(t, err)
+		testkit.NoError(t, err)
 		return len(slices.DeleteFunc(entries, func(e failover.AuditEntry) bool { return e.Name != "ann@shop.example" })) == 2
 	})
 }

@@ -7,12 +7,11 @@ import (
 	"regexp"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/jackc/pgx/v5"
 
 	"github.com/xpd-platform/xpd/client"
-	"github.com/xpd-platform/xpd/internal/poll"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/report/content"
 	"github.com/xpd-platform/xpd/simulation/clustertest"
@@ -20,22 +19,6 @@ import (
 	"github.com/xpd-platform/xpd/simulation/localcluster"
 	"github.com/xpd-platform/xpd/simulation/tastes"
 )
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
-func await(t *testing.T, what string, ok func(context.Context) bool) {
-	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
-	defer cancel()
-	if poll.Until(ctx, 20*time.Millisecond, func(ctx context.Context) (bool, error) { return ok(ctx), nil }) != nil {
-		t.Fatalf("no %s", what)
-	}
-}
 
 type bed struct {
 	*localcluster.Cluster
@@ -49,7 +32,7 @@ func startCluster(t *testing.T) *bed {
 	t.Helper()
 	c := clustertest.Start(t, localcluster.Options{}, "")
 	service, err := client.NewWith(c.URLs(), client.Options{GiveUp: faulttest.Patience})
-	must(t, err)
+	testkit.NoError(t, err)
 	return &bed{c, t, clustertest.Program(t, "xpd"), service}
 }
 
@@ -69,12 +52,12 @@ func (b *bed) connect(id pgcluster.NodeID) *pgx.Conn {
 	b.t.Helper()
 	ctx := b.t.Context()
 	admin, err := b.Admin(ctx, id)
-	must(b.t, err)
+	testkit.NoError(b.t, err)
 	conf := admin.Config()
 	conf.Database = "xpd"
-	must(b.t, admin.Close(ctx))
+	testkit.NoError(b.t, admin.Close(ctx))
 	conn, err := pgx.ConnectConfig(ctx, conf)
-	must(b.t, err)
+	testkit.NoError(b.t, err)
 	b.t.Cleanup(func() { _ = conn.Close(context.WithoutCancel(ctx)) })
 	return conn
 }
@@ -84,7 +67,7 @@ func TestCluster(t *testing.T) { //nolint:paralleltest // the steps build on eac
 	b.xpd(0, "model", "No models exist")
 	b.xpd(1, "model set empty --kind most_popular --every never", "no event of the type bought")
 	b.xpd(0, "recommend c0 --model empty", "has not been trained yet")
-	await(t, "training that reads from a standby", func(ctx context.Context) bool { // Training skips a standby that lags.
+	testkit.AwaitContext(t, "training that reads from a standby", func(ctx context.Context) bool { // Training skips a standby that lags.
 		b.xpd(1, "model train empty", "the last training failed") //nolint:contextcheck // it has its own timeout
 		primary, _ := b.Primary(ctx)
 		_, figures := b.Get(ctx, primary, "/metrics")
@@ -93,9 +76,9 @@ func TestCluster(t *testing.T) { //nolint:paralleltest // the steps build on eac
 	b.xpd(0, "model remove empty", "Deleted model empty")
 
 	shown, err := tastes.Demo(t.Context(), b.service, tastes.Shop{Seed: 1, Customers: 2000, Shelves: 12, PerShelf: 40}, io.Discard)
-	must(t, err)
+	testkit.NoError(t, err)
 	var text strings.Builder
-	must(t, shown.Report.WriteText(&text))
+	testkit.NoError(t, shown.Report.WriteText(&text))
 	if shown.Report.Gist().Outcome != content.OutcomeWon || !strings.Contains(shown.Report.Answer, "on sales") {
 		t.Errorf("the report names no winning model:\n%s", &text)
 	}
@@ -127,24 +110,24 @@ func testModelCommands(b *bed) {
 func testFailoverDuringTraining(b *bed) {
 	t, ctx, models := b.t, b.t.Context(), b.service.Models()
 	primary, err := b.Primary(ctx)
-	must(t, err)
+	testkit.NoError(t, err)
 	_, err = b.connect(primary).Exec(ctx, `BEGIN; LOCK TABLE exclusion`)
-	must(t, err)
+	testkit.NoError(t, err)
 	_, err = models.Train(ctx, client.ModelALS)
-	must(t, err)
-	await(t, "training", func(ctx context.Context) bool {
+	testkit.NoError(t, err)
+	testkit.AwaitContext(t, "training", func(ctx context.Context) bool {
 		m, err := models.Get(ctx, client.ModelALS)
 		return err == nil && m.Progress == "reading events"
 	})
-	must(t, b.KillNode(ctx, primary))
+	testkit.NoError(t, b.KillNode(ctx, primary))
 	answers := 0
 	for _, m := range b.Members() {
 		if m.ID == primary {
 			continue
 		}
 		node, err := b.NodeClient(m.ID)
-		must(t, err)
-		await(t, "next version on "+string(m.ID), func(ctx context.Context) bool {
+		testkit.NoError(t, err)
+		testkit.AwaitContext(t, "next version on "+string(m.ID), func(ctx context.Context) bool {
 			answers++
 			answer, err := node.Models().Recommend(ctx, client.RecommendQuery{Unit: tastes.Shop{Shelves: 2}.Customer(answers).Unit, Model: client.ModelALS})
 			if len(answer.Items) != 10 {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/internal/poll"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/internal/words"
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/recommend"
@@ -27,7 +28,7 @@ const (
 func readIntEnv(t *testing.T, name, otherwise string) int {
 	t.Helper()
 	n, err := strconv.Atoi(cmp.Or(os.Getenv(name), otherwise))
-	must(t, err)
+	testkit.NoError(t, err)
 	return n
 }
 
@@ -81,7 +82,7 @@ func TestSpeed(t *testing.T) { //nolint:paralleltest // a benchmark needs the wh
 	b, ctx := startCluster(t), t.Context()
 	const perShelf = 500
 	shop := tastes.Shop{Seed: 1, Customers: readIntEnv(t, "UNITS", "100000"), Shelves: max(2, readIntEnv(t, "ITEMS", "20000")/perShelf), PerShelf: perShelf}
-	must(t, shop.Load(ctx, b.service))
+	testkit.NoError(t, shop.Load(ctx, b.service))
 	t.Log("xpd before any training:", words.Size(b.readResidentMemory(ctx)))
 	for _, name := range tastes.Models() {
 		var most int64
@@ -93,12 +94,12 @@ func TestSpeed(t *testing.T) { //nolint:paralleltest // a benchmark needs the wh
 		m, err := tastes.Train(ctx, b.service, name, client.ModelSettings{})
 		stop()
 		watching.Wait()
-		must(t, err)
+		testkit.NoError(t, err)
 		v := m.Serving
 		t.Logf("%s: %d people, %d items, %.1f s, xpd at most %s; %s", name, v.People, v.Items, v.Seconds, words.Size(most), recommend.SayCheck(*v))
 	}
 	node, err := b.NodeClient(b.Members()[1].ID)
-	must(t, err)
+	testkit.NoError(t, err)
 	measureLatency(b, "an empty request", func(int) (bool, error) { return false, node.Ping(ctx) })
 	for no, name := range tastes.Models() {
 		ask := func(customer int) (bool, error) {

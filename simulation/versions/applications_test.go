@@ -16,6 +16,7 @@ import (
 	"github.com/xpd-platform/xpd/failover/explain"
 	"github.com/xpd-platform/xpd/internal/poll"
 	"github.com/xpd-platform/xpd/internal/released"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/simulation/faulttest"
 	"github.com/xpd-platform/xpd/simulation/internal/appschema"
@@ -66,7 +67,7 @@ func (b *bed) changeApp(statements ...string) {
 // preserve.
 func (b *bed) checkApp() {
 	b.t.Helper()
-	b.must(b.WaitReady(b.timeoutContext()))
+	testkit.NoError(b.t, b.WaitReady(b.timeoutContext()))
 	end := b.sql("SELECT pg_current_wal_flush_lsn()")
 	for _, m := range b.Members() {
 		b.await("replay on "+string(m.ID), func() bool {
@@ -112,7 +113,7 @@ func (b *bed) statLargeObjects() map[pgcluster.NodeID]os.FileInfo {
 	files := map[pgcluster.NodeID]os.FileInfo{}
 	for _, m := range b.Members() {
 		info, err := os.Stat(filepath.Join(b.Dir(), string(m.ID), "pg", "data", path))
-		b.must(err)
+		testkit.NoError(b.t, err)
 		files[m.ID] = info
 	}
 	return files
@@ -199,14 +200,14 @@ func upgradeWithRelease(t *testing.T, old string) *bed {
 	b := startOnPostgres15(t, localcluster.Options{Binary: link})
 	b.installApp()
 	b.expect(true, b.upgradeArgs())
-	b.must(b.WaitReady(b.timeoutContext()))
+	testkit.NoError(b.t, b.WaitReady(b.timeoutContext()))
 	b.awaitRollbackReplication()
 	b.changeApp("INSERT INTO orders (year, customer, product) VALUES (2026, 3, 3)", "TRUNCATE carts CASCADE")
-	b.must(os.Remove(link))
-	b.must(os.Symlink(os.Getenv(programEnvVar), link))
+	testkit.NoError(b.t, os.Remove(link))
+	testkit.NoError(b.t, os.Symlink(os.Getenv(programEnvVar), link))
 	for _, m := range b.Members() {
-		b.must(b.RestartXPD(b.timeoutContext(), m.ID))
-		b.must(b.WaitReady(b.timeoutContext()))
+		testkit.NoError(b.t, b.RestartXPD(b.timeoutContext(), m.ID))
+		testkit.NoError(b.t, b.WaitReady(b.timeoutContext()))
 	}
 	b.awaitRollbackReplication()
 	b.checkApp()

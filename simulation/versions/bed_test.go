@@ -20,6 +20,7 @@ import (
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/internal/poll"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/report/content"
 	"github.com/xpd-platform/xpd/simulation"
@@ -43,13 +44,6 @@ func startOnPostgres15(t *testing.T, o localcluster.Options) *bed {
 	t.Helper()
 	o.PGBin = "/usr/lib/postgresql/15/bin"
 	return &bed{Cluster: startCluster(t, "15", o), t: t, targetMajor: os.Getenv("XPD_PG")}
-}
-
-func (b *bed) must(err error) {
-	b.t.Helper()
-	if err != nil {
-		b.t.Fatal(err)
-	}
 }
 
 func (b *bed) timeoutContext() context.Context {
@@ -99,14 +93,14 @@ func (b *bed) await(what string, ok func() bool) {
 func (b *bed) client() *client.Client {
 	b.t.Helper()
 	c, err := b.Client()
-	b.must(err)
+	testkit.NoError(b.t, err)
 	return c
 }
 
 func (b *bed) primary() pgcluster.NodeID {
 	b.t.Helper()
 	id, err := b.Primary(b.timeoutContext())
-	b.must(err)
+	testkit.NoError(b.t, err)
 	return id
 }
 
@@ -115,7 +109,7 @@ func (b *bed) primary() pgcluster.NodeID {
 func (b *bed) queryNode(id pgcluster.NodeID, statements ...string) (value string) {
 	b.t.Helper()
 	conn, err := b.Admin(b.timeoutContext(), id)
-	b.must(err)
+	testkit.NoError(b.t, err)
 	defer conn.Close(b.t.Context())
 	for _, sql := range statements {
 		results, err := conn.PgConn().Exec(b.t.Context(), sql).ReadAll()
@@ -151,11 +145,11 @@ func (b *bed) importPastExperiment(units int) {
 	d.Key, d.Layer = pastExperiment, pastExperiment
 	d.Treatments[0].Values, d.Treatments[1].Values = nil, nil
 	_, err := c.CreateLayer(b.timeoutContext(), pastExperiment, "customer")
-	b.must(err)
+	testkit.NoError(b.t, err)
 	_, err = c.CreateExperiment(b.timeoutContext(), d)
-	b.must(err)
+	testkit.NoError(b.t, err)
 	_, err = c.MoveExperiment(b.timeoutContext(), pastExperiment, client.Start, 0)
-	b.must(err)
+	testkit.NoError(b.t, err)
 	at := time.Now().Add(-72 * time.Hour)
 	for first := 0; first < units; first += client.MaxImportRows {
 		assigned, bought := client.AssignmentImport{Experiment: pastExperiment, UnitType: "customer", Exposed: true}, client.EventImport{UnitType: "customer"}
@@ -170,7 +164,7 @@ func (b *bed) importPastExperiment(units int) {
 			}
 		}
 		_, err = c.ImportAssignments(b.timeoutContext(), assigned)
-		b.must(err)
+		testkit.NoError(b.t, err)
 		if got, err := c.ImportEvents(b.timeoutContext(), bought); err != nil || len(got.Rejected) > 0 {
 			b.t.Fatalf("ImportEvents() = %+v, %v", got, err)
 		}
@@ -201,7 +195,7 @@ func (b *bed) readReport() (r content.Report) {
 // report is unchanged.
 func (b *bed) checkVersionAndData(major string) {
 	b.t.Helper()
-	b.must(b.WaitReady(b.timeoutContext()))
+	testkit.NoError(b.t, b.WaitReady(b.timeoutContext()))
 	for _, m := range b.Members() {
 		if got := b.queryNode(m.ID, "SHOW server_version"); !strings.HasPrefix(got, major+".") {
 			b.t.Fatalf("%s runs %s, want %s", m.ID, got, major)
@@ -230,7 +224,7 @@ func (b *bed) runUnderLoad(rules faulttest.Rules, script func(*simulation.Sessio
 // disturb runs do as a disturbance, and waits until the cluster has recovered.
 func (b *bed) disturb(s *simulation.Session, name string, do func()) {
 	b.t.Helper()
-	b.must(s.Disturb(b.t.Context(), name, func(context.Context) error {
+	testkit.NoError(b.t, s.Disturb(b.t.Context(), name, func(context.Context) error {
 		do()
 		return nil
 	}))
@@ -246,7 +240,7 @@ func (b *bed) runPgctlUnderLoad(s *simulation.Session, args string) {
 func (b *bed) makeWritableDir(name string) string {
 	b.t.Helper()
 	dir := filepath.Join(b.Dir(), name)
-	b.must(errors.Join(os.Mkdir(dir, 0o700), os.Chmod(dir, 0o777)))
+	testkit.NoError(b.t, errors.Join(os.Mkdir(dir, 0o700), os.Chmod(dir, 0o777)))
 	return dir
 }
 

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/xpd-platform/xpd/failover/explain"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/simulation/faulttest"
 	"github.com/xpd-platform/xpd/simulation/localcluster"
@@ -50,14 +51,14 @@ func TestUpgrade_dryRun(t *testing.T) { //nolint:paralleltest // the test needs 
 		"CREATE FUNCTION typed(text) RETURNS text STABLE LANGUAGE sql AS 'SELECT $1::mood::text'",
 		"CREATE MATERIALIZED VIEW pages AS SELECT plain(page) FROM visits", "CREATE MATERIALIZED VIEW moods AS SELECT typed(page) FROM visits")
 	b.installApp()
-	b.must(b.WaitReady(b.timeoutContext()))
+	testkit.NoError(b.t, b.WaitReady(b.timeoutContext()))
 	text := b.expect(true, dry, "public.pages calls public.plain(text), which uses unaccent without a schema",
 		`public.moods cannot be refreshed: type "mood" does not exist`, "3 in all (database app", "--no-publications", "Nothing blocks")
 	if strings.Contains(text, "public.sales") || strings.Contains(text, "public.stock has a generated column") != (b.targetMajor == "18") {
 		t.Error("the dry run must name the table stock only for version 18, and never the view sales")
 	}
 	var plan explain.UpgradePlan
-	b.must(json.Unmarshal([]byte(b.expect(true, "--json "+dry)), &plan))
+	testkit.NoError(b.t, json.Unmarshal([]byte(b.expect(true, "--json "+dry)), &plan))
 	rehearsed := slices.IndexFunc(plan.Surveys, func(s pgcluster.Survey) bool { return s.Rehearsal > 0 })
 	if !plan.Possible || plan.From != 15 || rehearsed < 0 || plan.Surveys[rehearsed].Primary || plan.Pause <= plan.Surveys[rehearsed].Rehearsal {
 		t.Errorf("the plan is %+v, want one with a rehearsal on a standby", plan)
@@ -69,6 +70,6 @@ func TestUpgrade_dryRun(t *testing.T) { //nolint:paralleltest // the test needs 
 	b.expect(true, "pause -y --reason test")
 	b.expect(false, "upgrade -y --to "+b.targetMajor, "the cluster is paused", "nothing was changed")
 	away := plan.Surveys[rehearsed].Node
-	b.must(b.StopNode(b.timeoutContext(), away))
+	testkit.NoError(b.t, b.StopNode(b.timeoutContext(), away))
 	b.expect(false, dry, "Some nodes could not be checked: - "+string(away))
 }

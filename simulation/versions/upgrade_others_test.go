@@ -12,6 +12,7 @@ import (
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/failover"
 	"github.com/xpd-platform/xpd/internal/poll"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/simulation/faulttest"
 	"github.com/xpd-platform/xpd/simulation/localcluster"
@@ -57,7 +58,7 @@ func TestUpgrade_mishaps(t *testing.T) { //nolint:paralleltest // the test needs
 		}
 	}
 	_, err := b.AddNode(b.timeoutContext(), localcluster.Newcomer{})
-	b.must(err)
+	testkit.NoError(b.t, err)
 	b.checkVersionAndData(b.targetMajor)
 }
 
@@ -67,7 +68,7 @@ func (m upgradeFault) run(b *bed) failover.UpgradeStatus {
 	ctx, upgrades := b.timeoutContext(), b.client().Upgrades()
 	if is := m.awaitOperationEnd(b).Stage == failover.StageUpgraded; is != (m.kind == failover.KindUndo) { // The previous fault came too late to have its intended outcome.
 		b.expect(true, map[bool]string{true: "upgrade -y --undo", false: "upgrade -y --no-check --max-pause 5m --to " + b.targetMajor}[is])
-		b.must(b.WaitReady(ctx))
+		testkit.NoError(b.t, b.WaitReady(ctx))
 		m.awaitOperationEnd(b)
 	}
 	var err error
@@ -76,16 +77,16 @@ func (m upgradeFault) run(b *bed) failover.UpgradeStatus {
 	} else {
 		_, err = upgrades.Undo(ctx, 5*time.Minute, "")
 	}
-	b.must(err)
+	testkit.NoError(b.t, err)
 	victims := m.inject(ctx, b, upgrades)
 	if m.what == "source" { // The other nodes must continue without the killed node.
 		_, err := b.WaitStatus(ctx, "another primary", func(s failover.Status) bool { return s.Op == nil && s.Primary != victims[0] })
-		b.must(err)
+		testkit.NoError(b.t, err)
 	}
 	for _, id := range victims {
-		b.must(b.StartNode(id))
+		testkit.NoError(b.t, b.StartNode(id))
 	}
-	b.must(b.WaitReady(ctx))
+	testkit.NoError(b.t, b.WaitReady(ctx))
 	return m.awaitOperationEnd(b)
 }
 
@@ -106,7 +107,7 @@ func (m upgradeFault) inject(ctx context.Context, b *bed, upgrades client.Upgrad
 	var op failover.Operation
 	var first pgcluster.NodeID
 	c := b.client()
-	b.must(poll.Until(ctx, 3*time.Millisecond, func(ctx context.Context) (bool, error) {
+	testkit.NoError(b.t, poll.Until(ctx, 3*time.Millisecond, func(ctx context.Context) (bool, error) {
 		now, err := c.Cluster(ctx)
 		if err != nil || now.Op == nil {
 			return op.ID != 0, err
@@ -119,7 +120,7 @@ func (m upgradeFault) inject(ctx context.Context, b *bed, upgrades client.Upgrad
 	for _, n := range b.Members() {
 		if m.what == "power" || (m.what == "source" && n.ID == op.To) || (m.what == "third" && n.ID != op.To && n.ID != first) {
 			victims = append(victims, n.ID)
-			b.must(b.KillNode(ctx, n.ID))
+			testkit.NoError(b.t, b.KillNode(ctx, n.ID))
 		}
 	}
 	if m.what == "cancel" {

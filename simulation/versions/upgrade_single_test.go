@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/simulation"
 	"github.com/xpd-platform/xpd/simulation/faulttest"
 	"github.com/xpd-platform/xpd/simulation/localcluster"
@@ -22,7 +23,7 @@ func TestUpgrade_singleNode(t *testing.T) { //nolint:paralleltest // the test ne
 		t.Errorf("the unlogged row, slots and publications are %q, want (7,0,0)", got)
 	}
 	b.expect(false, "upgrade --undo --yes", "no old version")
-	b.must(b.KillNode(t.Context(), "n1"))
-	b.must(b.StartNode("n1"))
+	testkit.NoError(b.t, b.KillNode(t.Context(), "n1"))
+	testkit.NoError(b.t, b.StartNode("n1"))
 	b.checkVersionAndData(b.targetMajor)
 }

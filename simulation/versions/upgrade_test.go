@@ -16,6 +16,7 @@ import (
 	"github.com/xpd-platform/xpd/failover"
 	"github.com/xpd-platform/xpd/failover/explain"
 	"github.com/xpd-platform/xpd/internal/poll"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/simulation"
 	"github.com/xpd-platform/xpd/simulation/faulttest"
@@ -59,7 +60,7 @@ func (b *bed) expectOrders(want ...string) {
 func (b *bed) readUpgradeStatus() failover.UpgradeStatus {
 	b.t.Helper()
 	u, err := b.client().Upgrades().Status(b.timeoutContext())
-	b.must(err)
+	testkit.NoError(b.t, err)
 	return u
 }
 
@@ -103,7 +104,7 @@ func TestUpgrade_toTheEnd(t *testing.T) { //nolint:paralleltest // see above
 	b := startOnPostgres15(t, localcluster.Options{})
 	b.installSampleData(int(readNumberEnv(t, "UNITS", 10_000)))
 	b.sql(ordersSQL)
-	b.must(os.WriteFile(filepath.Join(b.Dir(), "keys"), []byte("backup-passphrase = correct horse\n"), 0o600))
+	testkit.NoError(b.t, os.WriteFile(filepath.Join(b.Dir(), "keys"), []byte("backup-passphrase = correct horse\n"), 0o600))
 	b.expect(true, "backup set -y --test-every=0 --repository "+b.makeWritableDir("repository"))
 	b.xpd("sink", "add", "lake", b.makeWritableDir("lake"), "--tables", "events")
 	b.awaitBackup(15)
@@ -230,7 +231,7 @@ func TestUpgrade_killed(t *testing.T) { //nolint:paralleltest // see above
 			return
 		}
 		if stranded {
-			b.must(b.Stop(b.timeoutContext()))
+			testkit.NoError(b.t, b.Stop(b.timeoutContext()))
 			b = startOnPostgres15(t, localcluster.Options{})
 			b.installSampleData(int(readNumberEnv(t, "UNITS", 10_000)))
 		}
@@ -284,7 +285,7 @@ func (k killCase) run(b *bed) (stranded bool) {
 			} else {
 				begun, err = upgrades.Begin(b.timeoutContext(), int(readNumberEnv(b.t, "XPD_PG", 0)), longPause, "")
 			}
-			b.must(err)
+			testkit.NoError(b.t, err)
 			k.killInPhase(b, s)
 			b.await("its end", func() bool { // The responding node may not know of the request yet.
 				u = b.readUpgradeStatus()
@@ -314,7 +315,7 @@ func (k killCase) killInPhase(b *bed, s *simulation.Session) {
 	b.t.Helper()
 	ctx := b.timeoutContext()
 	var now client.Cluster
-	b.must(poll.Until(ctx, 3*time.Millisecond, func(ctx context.Context) (reached bool, err error) {
+	testkit.NoError(b.t, poll.Until(ctx, 3*time.Millisecond, func(ctx context.Context) (reached bool, err error) {
 		seen := now.Op != nil
 		if now, err = s.Client.Cluster(ctx); err != nil || now.Op == nil {
 			return seen || k.phase == "copy", err
@@ -331,17 +332,17 @@ func (k killCase) killInPhase(b *bed, s *simulation.Session) {
 		}
 	}
 	if k.target == "postgres" { // Retry, because a new primary's PostgreSQL may not be running yet.
-		b.must(poll.Until(ctx, 3*time.Millisecond, func(context.Context) (bool, error) {
+		testkit.NoError(b.t, poll.Until(ctx, 3*time.Millisecond, func(context.Context) (bool, error) {
 			return b.KillPostgres(victim) == nil || k.phase == failover.PhaseStop, nil
 		}))
 		s.Say("kill -9 of PostgreSQL on %s in phase %s", victim, phase)
 		return
 	}
-	b.must(b.KillNode(ctx, victim))
+	testkit.NoError(b.t, b.KillNode(ctx, victim))
 	s.Say("kill -9 of all on %s in phase %s", victim, phase)
-	b.must(s.Hold(ctx, 4*time.Second))
+	testkit.NoError(b.t, s.Hold(ctx, 4*time.Second))
 	s.Repaired()
-	b.must(b.StartNode(victim))
+	testkit.NoError(b.t, b.StartNode(victim))
 }
 
 // TestSpeed measures the write pauses, and logs them with the dry run's estimate.
@@ -355,12 +356,12 @@ func TestSpeed(t *testing.T) { //nolint:paralleltest // see above
 	for b.sql(fmt.Sprintf("SELECT pg_database_size('xpd') / 1024.0 ^ 3 < %f", readNumberEnv(t, "GB", 1))) == "t" {
 		b.sql("SET synchronous_commit = on", `INSERT INTO orders (unit, at, total, what) SELECT md5((i / 10)::text)::uuid, clock_timestamp(), i % 9999,
 			repeat('{"device": "phone", "country": "DE", "page": "/basket"} ', 12) FROM generate_series(1, 60000) i`)
-		b.must(b.WaitReady(b.timeoutContext()))
+		testkit.NoError(b.t, b.WaitReady(b.timeoutContext()))
 	}
 	b.sql("VACUUM ANALYZE", "CHECKPOINT")
-	b.must(b.WaitReady(b.timeoutContext()))
+	testkit.NoError(b.t, b.WaitReady(b.timeoutContext()))
 	var plan explain.UpgradePlan
-	b.must(json.Unmarshal([]byte(b.expect(true, "--json upgrade --dry-run --to "+b.targetMajor)), &plan))
+	testkit.NoError(b.t, json.Unmarshal([]byte(b.expect(true, "--json upgrade --dry-run --to "+b.targetMajor)), &plan))
 	usual := faulttest.Rules{Patience: time.Hour, Hung: longPause} // Clients keep their default timeout.
 	r := b.runUnderLoad(usual, func(s *simulation.Session) {
 		for range int(readNumberEnv(t, "ROUNDS", 3)) {

@@ -17,6 +17,7 @@ import (
 	"github.com/xpd-platform/xpd/experiment/pgstore"
 	"github.com/xpd-platform/xpd/internal/pgtest"
 	"github.com/xpd-platform/xpd/internal/poll"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/migrations"
 	"github.com/xpd-platform/xpd/pipeline"
 	"github.com/xpd-platform/xpd/pipeline/clickhouse"
@@ -98,15 +99,15 @@ func newBedOn(t *testing.T, server *clickhousetest.Server, shards clickhousetest
 	config := pgtest.New(t).Config()
 	config.MaxConns = 12
 	pool, err := pgxpool.NewWithConfig(t.Context(), config)
-	must(t, err)
+	testkit.NoError(t, err)
 	t.Cleanup(pool.Close)
 	b.pool, b.sinks = pool, outbox.Store{DB: pgtest.DB{Pool: pool}}
-	must(t, pgtest.UseCurrentSchema(t.Context(), config.ConnConfig, migrations.Apply))
+	testkit.NoError(t, pgtest.UseCurrentSchema(t.Context(), config.ConnConfig, migrations.Apply))
 	b.Store, err = pgstore.New(pgstore.Options{
 		DB: pgtest.DB{Pool: pool}, Now: time.Now, Logger: quiet, Registry: prometheus.NewRegistry(),
 		ListenConn: func(ctx context.Context) (*pgx.Conn, error) { return pgx.ConnectConfig(ctx, config.ConnConfig) },
 	})
-	must(t, err)
+	testkit.NoError(t, err)
 	runner := outbox.New(outbox.Options{
 		Store: b.sinks, Tick: 100 * time.Millisecond, Logger: quiet, Registry: prometheus.NewRegistry(),
 		Here: func() (outbox.Term, bool) { return outbox.Term{Epoch: 1, Timeline: 1}, true },
@@ -120,7 +121,7 @@ func newBedOn(t *testing.T, server *clickhousetest.Server, shards clickhousetest
 	wg.Go(func() { _ = runner.Run(t.Context()) })
 	t.Cleanup(wg.Wait)
 	_, err = b.CreateLayer(t.Context(), experiment.Layer{Key: "shop", UnitType: "user"})
-	must(t, err)
+	testkit.NoError(t, err)
 	return b
 }
 
@@ -134,16 +135,16 @@ func (b *bed) start(metrics []experiment.Metric, change ...func(*experiment.Defi
 		f(&d)
 	}
 	_, err := b.CreateExperiment(b.t.Context(), d)
-	must(b.t, err)
+	testkit.NoError(b.t, err)
 	_, err = b.MoveExperiment(b.t.Context(), d.Key, experiment.StateRunning, 0)
-	must(b.t, err)
+	testkit.NoError(b.t, err)
 	return d
 }
 
 func (b *bed) exec(sql string, args ...any) {
 	b.t.Helper()
 	_, err := b.pool.Exec(b.t.Context(), sql, args...)
-	must(b.t, err)
+	testkit.NoError(b.t, err)
 }
 
 // feed adds a sink for reports in the given ClickHouse database, and waits until the sink has caught up.
@@ -160,16 +161,16 @@ func (b *bed) feed(database string) {
 func (b *bed) stopMerges() {
 	b.t.Helper()
 	for _, s := range append(clickhousetest.Cluster{b.server}, b.shards...) {
-		must(b.t, s.Client("system").Exec(b.t.Context(), `SYSTEM STOP MERGES`))
+		testkit.NoError(b.t, s.Client("system").Exec(b.t.Context(), `SYSTEM STOP MERGES`))
 	}
 }
 
 func (b *bed) feedAt(address string) {
 	b.t.Helper()
 	s, err := pipeline.Sink{Name: "house", To: address, Reports: true}.Checked()
-	must(b.t, err)
+	testkit.NoError(b.t, err)
 	s.Every = 0
-	must(b.t, b.sinks.Add(b.t.Context(), s, nil, true))
+	testkit.NoError(b.t, b.sinks.Add(b.t.Context(), s, nil, true))
 	b.caughtUp()
 }
 
@@ -182,7 +183,7 @@ func (b *bed) holding(do func()) {
 
 func (b *bed) caughtUp() {
 	b.t.Helper()
-	must(b.t, poll.Until(b.t.Context(), 50*time.Millisecond, func(ctx context.Context) (bool, error) {
+	testkit.NoError(b.t, poll.Until(b.t.Context(), 50*time.Millisecond, func(ctx context.Context) (bool, error) {
 		all, err := b.sinks.List(ctx)
 		if err == nil && all.Sinks[0].Error != "" {
 			err = errors.New(all.Sinks[0].Error)
@@ -199,13 +200,13 @@ func (b *bed) reportWithin(timeout time.Duration, house bool, s report.Settings)
 		o.SinkKeys = func(pipeline.Sink) (pipeline.Keys, error) { return key(""), nil }
 	}
 	r, err := report.New(o)
-	must(b.t, err)
+	testkit.NoError(b.t, err)
 	return r.ReportWith(b.t.Context(), "button", s)
 }
 
 func (b *bed) report(house bool, s report.Settings) report.Report {
 	b.t.Helper()
 	r, err := b.reportWithin(time.Hour, house, s)
-	must(b.t, err)
+	testkit.NoError(b.t, err)
 	return r
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/internal/poll"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/pipeline"
 	"github.com/xpd-platform/xpd/pipeline/clickhouse"
 	"github.com/xpd-platform/xpd/report"
@@ -37,7 +38,7 @@ func (b *bed) expectSameRows() {
 		`key, concat(unit_key, type) FROM xpd.events`: `id, unit_key || type FROM event`,
 	} {
 		var want string
-		must(b.t, b.pool.QueryRow(b.t.Context(), `
+		testkit.NoError(b.t, b.pool.QueryRow(b.t.Context(), `
 SELECT coalesce(string_agg(concat(key, E'\t', value), E'\n' ORDER BY key::text COLLATE "C"), '') FROM (SELECT `+pg+`) r (key, value)`).Scan(&want))
 		for _, shard := range b.shards {
 			if diff := cmp.Diff(want, shard.Query(`SELECT `+view+` ORDER BY key`)); diff != "" {
@@ -50,7 +51,7 @@ SELECT coalesce(string_agg(concat(key, E'\t', value), E'\n' ORDER BY key::text C
 // awaitSink waits until the status of the sink meets a condition.
 func (b *bed) awaitSink(condition func(pipeline.Status) bool) {
 	b.t.Helper()
-	must(b.t, poll.Until(b.t.Context(), 50*time.Millisecond, func(ctx context.Context) (bool, error) {
+	testkit.NoError(b.t, poll.Until(b.t.Context(), 50*time.Millisecond, func(ctx context.Context) (bool, error) {
 		all, err := b.sinks.List(ctx)
 		return err == nil && condition(all.Sinks[0]), err
 	}))
@@ -82,11 +83,11 @@ func TestCluster_shardsByUnitAndErasesOnEveryShard(t *testing.T) {
 	b.feed("xpd")
 	s.change(units)
 	var erased []string
-	must(t, b.pool.QueryRow(t.Context(), `SELECT ARRAY(SELECT key::text FROM unit WHERE id ~ '^u\d*[37]$')`).Scan(&erased))
+	testkit.NoError(t, b.pool.QueryRow(t.Context(), `SELECT ARRAY(SELECT key::text FROM unit WHERE id ~ '^u\d*[37]$')`).Scan(&erased))
 	for n := range units {
 		if n%10 == 3 || n%10 == 7 {
 			_, err := b.ForgetUnit(t.Context(), unit(n))
-			must(t, err)
+			testkit.NoError(t, err)
 		}
 	}
 	b.caughtUp()
@@ -111,7 +112,7 @@ func TestCluster_shardsByUnitAndErasesOnEveryShard(t *testing.T) {
 		expect(t, shard, hasErasedRows("events", "unit_key"), "1")
 	}
 	at, _ := b.server.Place("xpd")
-	must(t, open(t, b.shards.URL("xpd")).Write(t.Context(), batch(at.Generation, at.Position))) // a new writer purges at once
+	testkit.NoError(t, open(t, b.shards.URL("xpd")).Write(t.Context(), batch(at.Generation, at.Position))) // a new writer purges at once
 	for _, shard := range b.shards {
 		await(t, shard, `SELECT count() = 0 FROM system.mutations WHERE NOT is_done`)
 		for _, table := range []string{"units", "sign_ins", "exclusions", "assignments", "exposures", "conflicts", "events"} {
@@ -173,7 +174,7 @@ func TestCluster_neverReportsPartialData(t *testing.T) {
 	b.same(report.Settings{By: "device"})
 
 	t.Log("one table of the shard is truncated")
-	must(t, second.Client("xpd").Exec(t.Context(), `TRUNCATE TABLE xpd.events_versions_local`))
+	testkit.NoError(t, second.Client("xpd").Exec(t.Context(), `TRUNCATE TABLE xpd.events_versions_local`))
 	b.expectFallback("xpd sink replay")
 }
 
@@ -182,7 +183,7 @@ func TestCluster_acknowledgesOnlyWhatEveryShardHas(t *testing.T) {
 	shards := clickhousetest.StartCluster(t, 2)
 	w := open(t, shards.URL("xpd"))
 	c, err := clickhouse.Connect(pipeline.Sink{To: shards.URL("xpd")}, key(""))
-	must(t, err)
+	testkit.NoError(t, err)
 	defer c.Close()
 	batchOf := func(position int64) pipeline.Batch {
 		b := batch(1, position)
@@ -196,13 +197,13 @@ func TestCluster_acknowledgesOnlyWhatEveryShardHas(t *testing.T) {
 		t.Helper()
 		at := pipeline.Place{Generation: 1, Position: position}
 		has, err := pipeline.Has(t.Context(), w, at)
-		must(t, err)
+		testkit.NoError(t, err)
 		reached, complete, err := c.Shows(t.Context(), at)
-		if must(t, err); has != want || reached != want || complete != want {
+		if testkit.NoError(t, err); has != want || reached != want || complete != want {
 			t.Errorf("at %v: Has() = %v, Shows() = %v, %v; want %v", at, has, reached, complete, want)
 		}
 	}
-	must(t, w.Write(t.Context(), batchOf(1)))
+	testkit.NoError(t, w.Write(t.Context(), batchOf(1)))
 	shards[1].Kill()
 	if err := w.Write(t.Context(), batchOf(2)); err == nil || !strings.Contains(err.Error(), "write events_versions") {
 		t.Errorf("with a shard down, Write() = %v, want the insert of the events to fail", err)
@@ -213,7 +214,7 @@ func TestCluster_acknowledgesOnlyWhatEveryShardHas(t *testing.T) {
 	}
 	shards[1].Resume()
 	expectOffset(2, false)
-	must(t, w.Write(t.Context(), batchOf(2)))
+	testkit.NoError(t, w.Write(t.Context(), batchOf(2)))
 	expectOffset(2, true)
 	expect(t, shards[1], `SELECT count() FROM xpd.events`, "100")
 	if page, err := pipeline.ListEvents(t.Context(), w, events); err != nil || len(page.Fingerprints) < 100*pipeline.FingerprintSize {
@@ -221,7 +222,7 @@ func TestCluster_acknowledgesOnlyWhatEveryShardHas(t *testing.T) {
 	}
 
 	// A shard that was restored from an older backup lacks the latest offset.
-	must(t, shards[1].Client("xpd").Exec(t.Context(), `ALTER TABLE xpd.places_local DELETE WHERE position = 2`))
+	testkit.NoError(t, shards[1].Client("xpd").Exec(t.Context(), `ALTER TABLE xpd.places_local DELETE WHERE position = 2`))
 	await(t, shards[1], `SELECT count() = 0 FROM xpd.places_local WHERE position = 2`)
 	expectOffset(1, true)
 	expectOffset(2, false)
@@ -229,10 +230,10 @@ func TestCluster_acknowledgesOnlyWhatEveryShardHas(t *testing.T) {
 	// A later release adds columns to the local tables and to the Distributed tables.
 	for _, shard := range shards {
 		for _, table := range []string{"events_versions", "events_versions_local"} {
-			must(t, shard.Client("xpd").Exec(t.Context(), `ALTER TABLE xpd.`+table+` DROP COLUMN sender`))
+			testkit.NoError(t, shard.Client("xpd").Exec(t.Context(), `ALTER TABLE xpd.`+table+` DROP COLUMN sender`))
 		}
 	}
-	must(t, open(t, shards.URL("xpd")).Write(t.Context(), batchOf(3)))
+	testkit.NoError(t, open(t, shards.URL("xpd")).Write(t.Context(), batchOf(3)))
 	expect(t, shards[1], `SELECT countIf(isNull(sender)) FROM xpd.events`, "150")
 }
 
@@ -268,16 +269,16 @@ func TestCluster_rejectsAnAddressThatDoesNotMatch(t *testing.T) {
 
 	withUser := pipeline.Sink{To: "clickhouse://shop@" + both + "/sharded?cluster=shards&tls=off"}
 	w, err := clickhouse.Open(t.Context(), withUser, key(clickhousetest.Password))
-	must(t, err)
+	testkit.NoError(t, err)
 	defer w.Close()
-	must(t, w.Write(t.Context(), batch(1, 1, record("units", 1, 1, "u", "unit_key", "u"))))
+	testkit.NoError(t, w.Write(t.Context(), batch(1, 1, record("units", 1, 1, "u", "unit_key", "u"))))
 }
 
 func TestCluster_neverTruncatesASubqueryForTheShards(t *testing.T) {
 	t.Parallel()
 	shards := clickhousetest.StartCluster(t, 2)
 	session, end, err := shards[0].Client("default").Session(t.Context())
-	must(t, err)
+	testkit.NoError(t, err)
 	defer end(t.Context())
 	n, err := session.Number(t.Context(), `
 		SELECT count() FROM cluster('shards', system, one) WHERE toUInt64(dummy + 999999) GLOBAL IN (SELECT number FROM numbers(1000000))

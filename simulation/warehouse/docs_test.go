@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/report"
 )
 
@@ -18,7 +19,7 @@ func TestQueriesOfTheManual(t *testing.T) {
 
 func testQueriesOfTheManual(t *testing.T, b *bed) { //nolint:thelper // this is the body of a test
 	page, err := os.ReadFile("../../docs/data/clickhouse.md")
-	must(t, err)
+	testkit.NoError(t, err)
 	s := newShop(b)
 	b.start(nil)
 	b.feed("experiments")
@@ -27,7 +28,7 @@ func testQueriesOfTheManual(t *testing.T, b *bed) { //nolint:thelper // this is 
 	s.act(60)
 	s.change(60)
 	ask := func(sql string) (lines string) {
-		must(t, b.pool.QueryRow(t.Context(), `SELECT string_agg(line, E'\n' ORDER BY line COLLATE "C") FROM (`+sql+`) found (line)`).Scan(&lines))
+		testkit.NoError(t, b.pool.QueryRow(t.Context(), `SELECT string_agg(line, E'\n' ORDER BY line COLLATE "C") FROM (`+sql+`) found (line)`).Scan(&lines))
 		return lines
 	}
 	then := b.report(false, report.Settings{}).Place

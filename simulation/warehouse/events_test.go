@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/pipeline"
 	"github.com/xpd-platform/xpd/simulation/clickhousetest"
 )
@@ -36,11 +37,11 @@ func TestListEvents_coversEveryRangeOfKeys(t *testing.T) {
 		records = append(records, record("events", 7, 4+i, fmt.Sprint(i), "type", specialCharacters, "unit_key", "u", "occurred_at", from))
 		want[pipeline.FingerprintEvent(fmt.Sprint(i), specialCharacters, "u")] = true
 	}
-	must(t, w.Write(t.Context(), batch(7, 300, records...)))
+	testkit.NoError(t, w.Write(t.Context(), batch(7, 300, records...)))
 	pages := 0
 	for ; pages == 0 || q.Cursor != ""; pages++ {
 		page, err := pipeline.ListEvents(t.Context(), w, q)
-		must(t, err)
+		testkit.NoError(t, err)
 		for i := 0; i < len(page.Fingerprints); i += pipeline.FingerprintSize {
 			got[binary.BigEndian.Uint64(page.Fingerprints[i:])] = true
 		}

@@ -9,6 +9,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/testkit"
 )
 
 // shop generates data with the cases that are hard to count. It uses few distinct timestamps, so that many are equal or
@@ -41,7 +42,7 @@ func (s *shop) assign(from, to int) {
 			}
 		}
 		got, err := s.ImportAssignments(s.t.Context(), in)
-		if must(s.t, err); got.Inserted == 0 && to-from > 20 {
+		if testkit.NoError(s.t, err); got.Inserted == 0 && to-from > 20 {
 			s.t.Fatalf("nobody was assigned: %+v", got)
 		}
 	}
@@ -119,7 +120,7 @@ func (s *shop) act(units int) {
 
 func (s *shop) record(events []experiment.Event) {
 	results, err := s.Record(s.t.Context(), events)
-	must(s.t, err)
+	testkit.NoError(s.t, err)
 	for i, r := range results {
 		if r.Outcome == experiment.EventAccepted { // Events from before an erasure are discarded.
 			s.events = append(s.events, events[i])
@@ -132,7 +133,7 @@ func (s *shop) change(units int) {
 	ctx := s.t.Context()
 	var again []experiment.Event
 	for range 15 {
-		must(s.t, s.VoidEvent(ctx, pick(s, s.events...).ID))
+		testkit.NoError(s.t, s.VoidEvent(ctx, pick(s, s.events...).ID))
 		e := pick(s, s.events...) // A server's event replaces a browser's event with the same ID.
 		e.Sender, e.Unit, e.Properties = experiment.SenderServer, unit(s.IntN(units)), s.randomProperties()
 		again = append(again, e)
@@ -142,16 +143,16 @@ func (s *shop) change(units int) {
 		n := s.IntN(units)
 		err := s.Alias(ctx, unit(n), unit((n+pick(s, 1, 2, 20))%units))
 		if !errors.Is(err, experiment.ErrOtherPerson) {
-			must(s.t, err)
+			testkit.NoError(s.t, err)
 		}
 	}
 	for i := range 10 {
 		u := unit(s.IntN(units))
-		if must(s.t, s.ExcludeUnit(ctx, u, "staff")); i%2 == 0 {
-			must(s.t, s.IncludeUnit(ctx, u))
+		if testkit.NoError(s.t, s.ExcludeUnit(ctx, u, "staff")); i%2 == 0 {
+			testkit.NoError(s.t, s.IncludeUnit(ctx, u))
 		}
 		_, err := s.ForgetUnit(ctx, unit(s.IntN(units)))
-		must(s.t, err)
+		testkit.NoError(s.t, err)
 	}
 	n := s.IntN(units - 15)
 	s.assign(n, n+15) // Some of these assignments conflict with the existing treatment.

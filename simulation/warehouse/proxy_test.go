@@ -14,6 +14,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/pipeline"
 	"github.com/xpd-platform/xpd/pipeline/clickhouse"
 	"github.com/xpd-platform/xpd/simulation/clickhousetest"
@@ -81,7 +82,7 @@ func TestHas_outlastsALaggingReplica(t *testing.T) {
 		return sql
 	}))
 	b := batch(7, 5)
-	must(t, w.Write(t.Context(), b))
+	testkit.NoError(t, w.Write(t.Context(), b))
 	lags.Store(true)
 	if has, err := pipeline.Has(t.Context(), w, b.Through); err != nil || !has || lags.Load() {
 		t.Errorf("after one stale response, Has() = %v, %v", has, err)

@@ -21,6 +21,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/pipeline"
 	"github.com/xpd-platform/xpd/report"
 	"github.com/xpd-platform/xpd/report/content"
@@ -28,7 +29,7 @@ import (
 
 func metrics(t *testing.T, lines string) (all []experiment.Metric) {
 	t.Helper()
-	must(t, json.Unmarshal([]byte("["+strings.Join(strings.Split(strings.TrimSpace(lines), "\n"), ",")+"]"), &all))
+	testkit.NoError(t, json.Unmarshal([]byte("["+strings.Join(strings.Split(strings.TrimSpace(lines), "\n"), ",")+"]"), &all))
 	return all
 }
 
@@ -91,7 +92,7 @@ func (b *bed) same(s report.Settings) report.Report {
 	}
 	text := func(r report.Report) []string {
 		text, err := json.MarshalIndent(r, "", " ")
-		must(b.t, err)
+		testkit.NoError(b.t, err)
 		return strings.Split(string(text), "\n")
 	}
 	if g, w := text(got), text(want); !slices.Equal(g, w) {
@@ -128,7 +129,7 @@ func testReportsMatchPostgreSQL(t *testing.T, b *bed) { //nolint:thelper // this
 	revise := func(lines string) {
 		d.Metrics = metrics(t, lines)
 		_, err := b.ReviseExperiment(t.Context(), d, 0)
-		must(t, err)
+		testkit.NoError(t, err)
 	}
 	s.assign(0, units/2)
 	s.act(units)
@@ -166,7 +167,7 @@ func testReportsMatchPostgreSQL(t *testing.T, b *bed) { //nolint:thelper // this
 
 	revise(usual)
 	_, err := b.MoveExperiment(t.Context(), "button", experiment.StateStopped, 0)
-	must(t, err)
+	testkit.NoError(t, err)
 	s.events = nil
 	late := time.Now().Add(time.Minute)
 	for n := range units {
@@ -179,7 +180,7 @@ func testReportsMatchPostgreSQL(t *testing.T, b *bed) { //nolint:thelper // this
 		SELECT gen_random_uuid(), unit_key, type, occurred_at, now(), 777, currency, order_id, sender FROM event
 		WHERE type = 'purchase' AND order_id IS NOT NULL AND get_byte(uuid_send(id), 5) < 64`) // These totals repeat a timestamp.
 	b.exec(`UPDATE exposure SET exposed_at = $1 WHERE unit_key < '10000000-0000-0000-0000-000000000000'`, late)
-	must(t, b.sinks.Replay(t.Context(), "house", nil))
+	testkit.NoError(t, b.sinks.Replay(t.Context(), "house", nil))
 	b.caughtUp()
 	for _, with := range []report.Settings{{By: "device"}, {AfterStop: time.Hour}, {AsOf: &then}} {
 		seen.note(b.same(with))
@@ -226,7 +227,7 @@ func TestReports_countOnlyUpToTheirOffset(t *testing.T) {
 		}
 	}
 	close(stop)
-	must(t, <-stopped)
+	testkit.NoError(t, <-stopped)
 	for _, r := range reports {
 		var views float64
 		for _, of := range r.Metrics[0].Results {
@@ -247,7 +248,7 @@ func TestReports_fallBackAndSaySo(t *testing.T) {
 	check := func(r report.Report, why string) {
 		t.Helper()
 		var text strings.Builder
-		must(t, r.WriteText(&text))
+		testkit.NoError(t, r.WriteText(&text))
 		want := b.report(false, afresh)
 		if said := strings.Join(strings.Fields(text.String()), " "); !strings.Contains(said, why) || !strings.Contains(said, "up to export offset "+want.Place.String()) {
 			t.Errorf("want %q in:\n%.1000s", why, &text)
@@ -269,14 +270,14 @@ func TestReports_fallBackAndSaySo(t *testing.T) {
 		t.Errorf("by what nobody has: %v", err)
 	}
 
-	must(t, b.sinks.Pause(t.Context(), "house", true))
+	testkit.NoError(t, b.sinks.Pause(t.Context(), "house", true))
 	check(b.report(true, afresh), "from PostgreSQL, not from the sink house: the sink is paused")
-	must(t, b.sinks.Pause(t.Context(), "house", false))
+	testkit.NoError(t, b.sinks.Pause(t.Context(), "house", false))
 	b.caughtUp()
 	b.holding(func() {
 		s.act(50)
 		r, err := b.reportWithin(30*time.Second, true, afresh)
-		must(t, err)
+		testkit.NoError(t, err)
 		check(r, "the sink did not reach")
 	})
 	b.caughtUp()
@@ -285,7 +286,7 @@ func TestReports_fallBackAndSaySo(t *testing.T) {
 		check(b.report(true, afresh), "connection refused")
 		b.server.Resume()
 		check(b.report(true, afresh), "from ClickHouse")
-		must(t, b.server.Client("xpd").Exec(t.Context(), `ALTER TABLE xpd.events_versions DROP COLUMN currency`)) // which only the last steps miss
+		testkit.NoError(t, b.server.Client("xpd").Exec(t.Context(), `ALTER TABLE xpd.events_versions DROP COLUMN currency`)) // which only the last steps miss
 		check(b.report(true, afresh), "currency")
 	})
 
@@ -293,9 +294,9 @@ func TestReports_fallBackAndSaySo(t *testing.T) {
 	await(t, b.server, `SELECT count() FROM system.databases WHERE name = 'empty'`)
 	s.act(20)
 	b.caughtUp()
-	must(t, b.server.Client("empty").Exec(t.Context(), `TRUNCATE TABLE empty.assignments_versions`))
+	testkit.NoError(t, b.server.Client("empty").Exec(t.Context(), `TRUNCATE TABLE empty.assignments_versions`))
 	check(b.report(true, afresh), "xpd sink replay")
-	must(t, b.sinks.Replay(t.Context(), "house", nil))
+	testkit.NoError(t, b.sinks.Replay(t.Context(), "house", nil))
 	b.caughtUp()
 	check(b.report(true, afresh), "from ClickHouse")
 }
@@ -356,7 +357,7 @@ func TestReports_noticeWhatHappensWhileTheyRead(t *testing.T) {
 		for ; errors.Is(err, context.DeadlineExceeded); got, err = b.reportWithin(c.timeout, true, afresh) {
 			c.timeout *= 2 // the machine is busy
 		}
-		if must(t, err); got.Source.From != content.FromPostgreSQL || !strings.Contains(got.Source.Why, c.why) || got.Metrics[1].Results[0].Value != want.Metrics[1].Results[0].Value {
+		if testkit.NoError(t, err); got.Source.From != content.FromPostgreSQL || !strings.Contains(got.Source.Why, c.why) || got.Metrics[1].Results[0].Value != want.Metrics[1].Results[0].Value {
 			t.Errorf("want %q: %+v", c.why, got.Source)
 		}
 	}

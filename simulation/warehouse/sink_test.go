@@ -19,6 +19,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/xpd-platform/xpd/internal/poll"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/pipeline"
 	"github.com/xpd-platform/xpd/pipeline/clickhouse"
 	"github.com/xpd-platform/xpd/simulation/clickhousetest"
@@ -26,19 +27,12 @@ import (
 
 const specialCharacters = "\"ü\\\n\t\r'😀 \\N `;--"
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 func key(password string) pipeline.Keys { return func(string) string { return password } }
 
 func open(t *testing.T, to string) pipeline.Writer {
 	t.Helper()
 	w, err := clickhouse.Open(t.Context(), pipeline.Sink{Name: "house", To: to}, key(""))
-	must(t, err)
+	testkit.NoError(t, err)
 	t.Cleanup(func() { _ = w.Close() })
 	return w
 }
@@ -81,7 +75,7 @@ func expect(t *testing.T, s *clickhousetest.Server, sql, want string) {
 func await(t *testing.T, s *clickhousetest.Server, sql string) {
 	t.Helper()
 	c := s.Client("system")
-	must(t, poll.Until(t.Context(), 20*time.Millisecond, func(ctx context.Context) (bool, error) {
+	testkit.NoError(t, poll.Until(t.Context(), 20*time.Millisecond, func(ctx context.Context) (bool, error) {
 		n, err := c.Number(ctx, sql)
 		return n != 0, err
 	}))
@@ -104,7 +98,7 @@ func TestSink_keepsEveryValueThroughAKill(t *testing.T) {
 		}
 	}
 	w, b := open(t, s.URL("xpd")), batch(7, 18, want...)
-	must(t, w.Write(t.Context(), b))
+	testkit.NoError(t, w.Write(t.Context(), b))
 	s.Kill()
 	if err := w.Write(t.Context(), b); err == nil {
 		t.Error("a write to a stopped server succeeded")
@@ -124,11 +118,11 @@ func TestSink_viewsShowEachRowOnceAsItIsNow(t *testing.T) {
 	t.Parallel()
 	s := clickhousetest.Start(t)
 	w := open(t, s.URL("xpd"))
-	must(t, s.Client("xpd").Exec(t.Context(), `SYSTEM STOP MERGES`))
+	testkit.NoError(t, s.Client("xpd").Exec(t.Context(), `SYSTEM STOP MERGES`))
 	first := batch(1, 3, record("events", 1, 1, "a", "type", "view", "value", 1.0), record("events", 1, 2, "b", "type", "view"), record("events", 1, 3, "c", "type", "view"))
 	second := batch(1, 5, record("events", 1, 4, "a", "type", "(view)"), record("events", 1, 5, "b", "deleted", true))
 	for _, b := range []pipeline.Batch{first, first, second, second, first} {
-		must(t, w.Write(t.Context(), b))
+		testkit.NoError(t, w.Write(t.Context(), b))
 	}
 	expect(t, s, `SELECT key, type, isNull(value) FROM xpd.events ORDER BY key`, "a\t(view)\t1\nc\tview\t1")
 	expect(t, s, `SELECT count() FROM xpd.events WHERE type = 'view'`, "1")
@@ -136,7 +130,7 @@ func TestSink_viewsShowEachRowOnceAsItIsNow(t *testing.T) {
 
 	restored := batch(2, 0, record("events", 2, 0, "b", "type", "view"))
 	restored.Whole = false
-	must(t, w.Write(t.Context(), restored))
+	testkit.NoError(t, w.Write(t.Context(), restored))
 	expect(t, s, `SELECT key FROM xpd.events`, "b")
 	expect(t, s, `SELECT generation, position, whole FROM xpd.place`, "2\t0\t0")
 }
@@ -148,12 +142,12 @@ func TestSink_showsNoOffsetDuringBackfill(t *testing.T) {
 	for _, at := range []int64{-2, 2, 4, 6, -6, -8, 10, 12, -15, 17} { // A negative position marks a batch of an incomplete backfill.
 		b := batch(1, max(at, -at))
 		b.Whole = at > 0
-		must(t, w.Write(t.Context(), b))
+		testkit.NoError(t, w.Write(t.Context(), b))
 	}
 	var got []int64
 	for position := range int64(20) {
 		reached, whole, err := s.Client("xpd").Shows(t.Context(), pipeline.Place{Generation: 1, Position: position})
-		if must(t, err); reached != (position <= 17) {
+		if testkit.NoError(t, err); reached != (position <= 17) {
 			t.Errorf("%d is reached: %v", position, reached)
 		}
 		if whole {
@@ -168,15 +162,15 @@ func TestSink_showsNoOffsetDuringBackfill(t *testing.T) {
 func TestSink_addsWhatIsMissing(t *testing.T) {
 	t.Parallel()
 	s := clickhousetest.Start(t)
-	must(t, open(t, s.URL("xpd")).Write(t.Context(), batch(1, 1, record("events", 1, 1, "old", "type", "view"))))
+	testkit.NoError(t, open(t, s.URL("xpd")).Write(t.Context(), batch(1, 1, record("events", 1, 1, "old", "type", "view"))))
 	for _, sql := range []string{ // the schema of an earlier release, with a column that a user has added
 		`DROP TABLE xpd.events`, `ALTER TABLE xpd.events_versions DROP COLUMN sender`, `ALTER TABLE xpd.events_versions ADD COLUMN mine String AFTER key`,
 		`ALTER TABLE xpd.events_versions DROP COLUMN created_at, DROP COLUMN created_at_us`,
 		`CREATE VIEW xpd.events AS SELECT key FROM xpd.events_versions`, `DROP TABLE xpd.units`, `DROP TABLE xpd.units_versions`,
 	} {
-		must(t, s.Client("xpd").Exec(t.Context(), sql))
+		testkit.NoError(t, s.Client("xpd").Exec(t.Context(), sql))
 	}
-	must(t, open(t, s.URL("xpd")).Write(t.Context(), batch(1, 3, record("events", 1, 2, "new", "type", "view", "sender", int64(3)), record("units", 1, 3, "u"))))
+	testkit.NoError(t, open(t, s.URL("xpd")).Write(t.Context(), batch(1, 3, record("events", 1, 2, "new", "type", "view", "sender", int64(3)), record("units", 1, 3, "u"))))
 	expect(t, s, `SELECT key, ifNull(sender, -1) FROM xpd.events ORDER BY key`, "new\t3\nold\t-1")
 	expect(t, s, `SELECT key FROM xpd.units`, "u")
 }
@@ -187,7 +181,7 @@ func TestSink_erasesDeletedPeople(t *testing.T) {
 	of := func(table string, generation, position int64, key, unit string, more ...any) pipeline.Record {
 		return record(table, generation, position, key, append(more, "unit_key", unit)...)
 	}
-	must(t, open(t, s.URL("xpd")).Write(t.Context(), batch(2, 11,
+	testkit.NoError(t, open(t, s.URL("xpd")).Write(t.Context(), batch(2, 11,
 		of("units", 1, 50, "ann", "ann", "unit_id", "ann@example.com"),
 		of("units", 2, 1, "ann", "ann", "unit_id", "ann@example.com"), of("units", 2, 2, "bob", "bob", "unit_id", "bob@example.com"),
 		of("events", 2, 3, "e", "ann", "order_id", "hers"), of("sign_ins", 2, 4, "phone", "phone", "person", "ann"),
@@ -196,7 +190,7 @@ func TestSink_erasesDeletedPeople(t *testing.T) {
 		of("events", 2, 8, "back", "ann", "order_id", "later"),
 		of("units", 2, 9, "bob", "bob", "deleted", true, "changed_at", time.Now()),
 	)))
-	must(t, open(t, s.URL("xpd")).Write(t.Context(), batch(2, 11))) // A new writer purges at once.
+	testkit.NoError(t, open(t, s.URL("xpd")).Write(t.Context(), batch(2, 11))) // A new writer purges at once.
 	await(t, s, `SELECT count() = 0 FROM system.mutations WHERE NOT is_done`)
 	expect(t, s, `SELECT position, ifNull(unit_id, '') FROM xpd.units_versions ORDER BY position`, "2\tbob@example.com\n7\t\n9\t")
 	expect(t, s, `SELECT order_id FROM xpd.events_versions ORDER BY position`, "hidden\nlater")
@@ -232,7 +226,7 @@ func TestOpen_saysWhatToDo(t *testing.T) {
 	for _, sql := range []string{
 		`CREATE DATABASE theirs`, `CREATE TABLE theirs.events (id UInt8) ENGINE = Log`, `ALTER TABLE changed.events_versions MODIFY COLUMN sender Nullable(Int16)`,
 	} {
-		must(t, s.Client("xpd").Exec(t.Context(), sql))
+		testkit.NoError(t, s.Client("xpd").Exec(t.Context(), sql))
 	}
 	for _, c := range []struct{ to, password, ca, want string }{
 		{"shop@" + secure + "/xpd", right, ca, ""},
@@ -254,7 +248,7 @@ func TestOpen_saysWhatToDo(t *testing.T) {
 	} {
 		w, err := clickhouse.Open(t.Context(), pipeline.Sink{Name: "house", To: "clickhouse://" + c.to, CA: c.ca}, key(c.password))
 		if err == nil {
-			must(t, w.Close())
+			testkit.NoError(t, w.Close())
 		}
 		if text := fmt.Sprint(err); (err == nil) != (c.want == "") || !strings.Contains(text, c.want) || strings.Contains(text, right) {
 			t.Errorf("%s: %v, want %q", c.to, err, c.want)
@@ -269,13 +263,13 @@ func TestHas(t *testing.T) {
 	w, at := open(t, server.URL("told")), pipeline.Place{Generation: 7, Position: 5}
 	has := func(w pipeline.Writer, at pipeline.Place) bool {
 		yes, err := pipeline.Has(t.Context(), w, at)
-		must(t, err)
+		testkit.NoError(t, err)
 		return yes
 	}
 	empty := has(w, at)
-	must(t, w.Write(t.Context(), pipeline.Batch{ID: "a", Through: at, Whole: true}))
+	testkit.NoError(t, w.Write(t.Context(), pipeline.Batch{ID: "a", Through: at, Whole: true}))
 	written, ahead := has(w, at), has(w, pipeline.Place{Generation: 7, Position: 6})
-	must(t, server.Client("told").Exec(t.Context(), `DROP TABLE told.events_versions`))
+	testkit.NoError(t, server.Client("told").Exec(t.Context(), `DROP TABLE told.events_versions`))
 	if dropped, madeAgain := has(w, at), has(open(t, server.URL("told")), at); empty || !written || ahead || dropped || madeAgain {
 		t.Errorf("empty %v, written %v, ahead %v, with a table dropped %v, and made again %v", empty, written, ahead, dropped, madeAgain)
 	}
@@ -285,25 +279,25 @@ func TestWrite_doesNotHideALossAfterTheCheck(t *testing.T) {
 	t.Parallel()
 	server, first := clickhousetest.Start(t), batch(7, 5)
 	w := open(t, server.URL("emptied"))
-	must(t, w.Write(t.Context(), first))
+	testkit.NoError(t, w.Write(t.Context(), first))
 	if has, err := pipeline.Has(t.Context(), w, first.Through); err != nil || !has {
 		t.Fatalf("Has() = %t, %v", has, err)
 	}
-	must(t, server.Client("emptied").Exec(t.Context(), `TRUNCATE TABLE emptied.places`))
+	testkit.NoError(t, server.Client("emptied").Exec(t.Context(), `TRUNCATE TABLE emptied.places`))
 	writeErr := w.Write(t.Context(), batch(7, 6))
 	w = open(t, server.URL("emptied"))
 	if has, err := pipeline.Has(t.Context(), w, first.Through); writeErr == nil || err != nil || has {
 		t.Errorf("after the loss, Write() = %v, and Has() = %t, %v", writeErr, has, err)
 	}
-	must(t, w.Write(t.Context(), batch(7, 6)))
+	testkit.NoError(t, w.Write(t.Context(), batch(7, 6)))
 }
 
 func TestSession_waitsUntilItIsFree(t *testing.T) {
 	t.Parallel()
 	session, end, err := clickhousetest.Start(t).Client("default").Session(t.Context())
-	must(t, err)
+	testkit.NoError(t, err)
 	defer end(t.Context())
 	other := make(chan error, 1)
 	go func() { other <- session.Exec(t.Context(), `SELECT sleep(0.5)`) }()
-	must(t, errors.Join(session.Exec(t.Context(), `SELECT sleep(0.5)`), <-other))
+	testkit.NoError(t, errors.Join(session.Exec(t.Context(), `SELECT sleep(0.5)`), <-other))
 }

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/xpd-platform/xpd/internal/poll"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/internal/words"
 	"github.com/xpd-platform/xpd/pipeline"
 	"github.com/xpd-platform/xpd/pipeline/clickhouse"
@@ -38,7 +39,7 @@ func (b *bed) fillPostgreSQL(units int) {
 				return err
 			})
 		}
-		must(b.t, g.Wait())
+		testkit.NoError(b.t, g.Wait())
 	}
 	crowd := fmt.Sprintf(`(SELECT n, md5(n::text)::uuid AS who, to_timestamp(%d + n %% (50 * 86400)) AS at
 FROM generate_series(1, %d) n ORDER BY who) crowd`,
@@ -67,7 +68,7 @@ FROM `+crowd+`, run, experiment`,
 // startClickHouseFill starts to generate the rows of fillPostgreSQL in the database xpd of a server or of its cluster.
 func (b *bed) startClickHouseFill(g *errgroup.Group, server *clickhousetest.Server, address string, units int) {
 	var run, version int64
-	must(b.t, b.pool.QueryRow(b.t.Context(), `SELECT run.id, version FROM run, experiment`).Scan(&run, &version))
+	testkit.NoError(b.t, b.pool.QueryRow(b.t.Context(), `SELECT run.id, version FROM run, experiment`).Scan(&run, &version))
 	at, _ := server.Place("xpd")
 	crowd := fmt.Sprintf(`(
 	SELECT number %% %[1]d + 1 AS n, intDiv(number, %[1]d) AS no, UUIDNumToString(MD5(toString(n))) AS who,
@@ -87,7 +88,7 @@ SELECT %d, UUIDNumToString(MD5(name)), who, at * 1000000, 1000000 * at, if(buys,
 FROM %s(%d))`, at.Generation, crowd, 10*units),
 	}
 	c, err := clickhouse.Connect(pipeline.Sink{To: address}, key(""))
-	must(b.t, err)
+	testkit.NoError(b.t, err)
 	g.Go(func() error {
 		defer c.Close()
 		for _, sql := range inserts {
@@ -103,10 +104,10 @@ FROM %s(%d))`, at.Generation, crowd, 10*units),
 func (b *bed) addSinks(addresses map[string]string) {
 	for name, to := range addresses {
 		s, err := pipeline.Sink{Name: name, To: to, Reports: true}.Checked()
-		must(b.t, err)
-		must(b.t, b.sinks.Add(b.t.Context(), s, nil, false))
+		testkit.NoError(b.t, err)
+		testkit.NoError(b.t, b.sinks.Add(b.t.Context(), s, nil, false))
 	}
-	must(b.t, poll.Until(b.t.Context(), 50*time.Millisecond, func(ctx context.Context) (bool, error) {
+	testkit.NoError(b.t, poll.Until(b.t.Context(), 50*time.Millisecond, func(ctx context.Context) (bool, error) {
 		all, err := b.sinks.List(ctx)
 		return err == nil && isCurrent(all.Sinks[0]) && isCurrent(all.Sinks[1]), err
 	}))
@@ -121,7 +122,7 @@ func (b *bed) timeReport(sink string, s report.Settings, timeout time.Duration) 
 	if sink == "" && (errors.Is(err, context.DeadlineExceeded) || err != nil && time.Since(begun) >= timeout) {
 		took = "> " + took
 	} else {
-		must(b.t, err)
+		testkit.NoError(b.t, err)
 		results = fmt.Sprint(r.Treatments, r.Metrics[1].Results[0].Value, len(r.Segments))
 	}
 	if sink != "" && (r.Source.From != content.FromClickHouse || r.Source.Sink != sink || r.Source.Except != nil) {
@@ -140,10 +141,10 @@ func TestSpeed(t *testing.T) { //nolint:paralleltest // the test needs the whole
 		t.Skip("make bench-warehouse runs this test")
 	}
 	limit, err := time.ParseDuration(cmp.Or(os.Getenv("PG_LIMIT"), "1h"))
-	must(t, err)
+	testkit.NoError(t, err)
 	for size := range strings.SplitSeq(cmp.Or(os.Getenv("UNITS"), "1000,10000,50000,200000"), ",") { //nolint:paralleltest // as above
 		units, err := strconv.Atoi(size)
-		must(t, err)
+		testkit.NoError(t, err)
 		t.Run(size, func(t *testing.T) { measureReports(newBed(t), units, limit) })
 	}
 }
@@ -160,7 +161,7 @@ func measureReports(b *bed, units int, limit time.Duration) {
 	b.startClickHouseFill(&fills, b.server, b.server.URL("xpd"), units)
 	b.startClickHouseFill(&fills, shards[0], shards.URL("xpd"), units)
 	b.fillPostgreSQL(units)
-	must(b.t, fills.Wait())
+	testkit.NoError(b.t, fills.Wait())
 	for _, s := range append(shards, b.server) {
 		await(b.t, s, `SELECT count() = 0 FROM system.merges`)
 	}
@@ -175,7 +176,7 @@ func measureReports(b *bed, units int, limit time.Duration) {
 			timeout = time.Hour
 		}
 		if sink == "two-shards" {
-			must(b.t, b.sinks.Pause(b.t.Context(), "one-server", true)) // reports use the first sink that is usable
+			testkit.NoError(b.t, b.sinks.Pause(b.t.Context(), "one-server", true)) // reports use the first sink that is usable
 		}
 		for i, s := range settings {
 			got := b.timeReport(sink, s, timeout)

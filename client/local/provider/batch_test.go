@@ -10,6 +10,7 @@ import (
 
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/client/local"
+	"github.com/xpd-platform/xpd/internal/testkit"
 )
 
 // A batch job evaluates more units than the memory queue holds, before the first exposure is sent.
@@ -24,12 +25,12 @@ func TestProvider_batchJob(t *testing.T) {
 			c := newSDKClient(t, "", p)
 			for i := range units {
 				_, err := c.StringValue(ctx, "button", "", openfeature.NewEvaluationContext(fmt.Sprint("u", i), nil))
-				check(t, err)
+				testkit.NoError(t, err)
 			}
 			err, exposed := p.ShutdownWithContext(ctx), 0
 			for i := range units {
 				h, err := n.c.UnitHistory(ctx, client.Unit{Type: "user", ID: fmt.Sprint("u", i)})
-				if check(t, err); h.Assignments[0].ExposedAt != nil {
+				if testkit.NoError(t, err); h.Assignments[0].ExposedAt != nil {
 					exposed++
 				}
 			}

@@ -13,6 +13,7 @@ import (
 	"github.com/xpd-platform/xpd/client/clienttest"
 	"github.com/xpd-platform/xpd/client/local"
 	"github.com/xpd-platform/xpd/client/local/provider"
+	"github.com/xpd-platform/xpd/internal/testkit"
 )
 
 func TestProvider_withClienttest(t *testing.T) {
@@ -33,7 +34,7 @@ func TestProvider_withClienttest(t *testing.T) {
 	if got := fmt.Sprintln(c.Boolean(ctx, "search", false, who), c.String(ctx, "button", "", who)); got != "true green\n" {
 		t.Errorf("the feature flags are %s, want true and the treatment's green", got)
 	}
-	check(t, p.Client().Flush(ctx))
+	testkit.NoError(t, p.Client().Flush(ctx))
 	if !s.Exposed(ann, "checkout") || !s.Exposed(acme, "plans") {
 		t.Error("an exposure is missing")
 	}
@@ -42,7 +43,7 @@ func TestProvider_withClienttest(t *testing.T) {
 		t.Errorf("in an outage, a cached unit gets %s, want green", got)
 	}
 	s.SetDown(false)
-	check(t, p.ShutdownWithContext(contextWithTimeout(t)))
+	testkit.NoError(t, p.ShutdownWithContext(contextWithTimeout(t)))
 }
 
 func TestProvider_jsonValues(t *testing.T) {
@@ -60,7 +61,7 @@ func TestProvider_jsonValues(t *testing.T) {
 		clear(got) // This must not change the cached value.
 	}
 	c.String(ctx, "menu", "fallback", openfeature.NewEvaluationContext(bob.ID, nil))
-	check(t, p.ShutdownWithContext(contextWithTimeout(t)))
+	testkit.NoError(t, p.ShutdownWithContext(contextWithTimeout(t)))
 	if !s.Exposed(ann, "menus") || s.Exposed(bob, "menus") {
 		t.Error("want an exposure only for the user who got the value")
 	}
@@ -86,7 +87,7 @@ func TestTrack_acceptsUsualOpenFeatureCalls(t *testing.T) {
 	} {
 		c.Track(ctx, "purchase", openfeature.NewEvaluationContext(call.user, nil), call.details)
 	}
-	check(t, p.ShutdownWithContext(contextWithTimeout(t)))
+	testkit.NoError(t, p.ShutdownWithContext(contextWithTimeout(t)))
 	var got []string
 	for _, e := range s.Events() {
 		got = append(got, fmt.Sprint(e.Unit.ID, " ", *e.ItemsTotal, " ", e.Currency))

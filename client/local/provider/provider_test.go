@@ -19,6 +19,7 @@ import (
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/client/local"
 	"github.com/xpd-platform/xpd/client/local/provider"
+	"github.com/xpd-platform/xpd/internal/testkit"
 )
 
 // node is a real xpd node behind a proxy. While down is set, the proxy aborts all requests.
@@ -28,13 +29,6 @@ type node struct {
 	t    *testing.T
 	down atomic.Bool
 	c    *client.Client // This client connects through the proxy.
-}
-
-func check(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }
 
 func serve(t *testing.T) *node {
@@ -49,7 +43,7 @@ func serve(t *testing.T) *node {
 	t.Cleanup(proxy.Close)
 	var err error
 	n.c, err = client.New([]string{proxy.URL}, nil)
-	check(t, err)
+	testkit.NoError(t, err)
 	n.startExperiment("button", "user", `"treatments":[{"key":"a","control":true,"weight":1,"values":{"columns":4.0,"share":0.5,"fast":true}},
 		{"key":"b","weight":1,"values":{"columns":3,"share":2,"fast":false}}]`)
 	n.startExperiment("gift", "user", `"eligible":"country == \"DE\" && age >= 18 && \"tea\" in likes",
@@ -86,7 +80,7 @@ func (n *node) newProvider(o local.Options) *provider.Provider {
 
 func newSDKClient(t *testing.T, name string, p openfeature.FeatureProvider) *openfeature.Client {
 	t.Helper()
-	check(t, openfeature.SetNamedProviderWithContextAndWait(contextWithTimeout(t), t.Name()+name, p))
+	testkit.NoError(t, openfeature.SetNamedProviderWithContextAndWait(contextWithTimeout(t), t.Name()+name, p))
 	return openfeature.NewClient(t.Name() + name)
 }
 
@@ -149,11 +143,11 @@ func TestProvider_flushesOnShutdown(t *testing.T) {
 	}
 	c.Track(ctx, "purchase", ann, openfeature.NewTrackingEventDetails(2).Add("items_total", 1999).Add("currency", "EUR").Add("device", "phone").Add("cart", []int{1}))
 	c.Track(ctx, "purchase", ann, openfeature.NewTrackingEventDetails(0).Add("items_total", 19.99).Add("currency", "EUR"))
-	check(t, p.ShutdownWithContext(contextWithTimeout(t)))
+	testkit.NoError(t, p.ShutdownWithContext(contextWithTimeout(t)))
 
 	for id, want := range map[string]string{"ann": "exposed true [purchase 2 1999 EUR map[device:{phone}]]", "bob": "exposed false []"} {
 		h, err := n.c.UnitHistory(ctx, client.Unit{Type: "user", ID: id})
-		check(t, err)
+		testkit.NoError(t, err)
 		if len(h.Assignments) != 1 || h.Assignments[0].Treatment != got[id] {
 			t.Fatalf("%s received %q, but the stored assignments are %+v", id, got[id], h.Assignments)
 		}
@@ -211,7 +205,7 @@ func TestProvider_emitsStatusEvents(t *testing.T) {
 	n.down.Store(false)
 	waitForEvent(openfeature.ProviderReady)
 
-	check(t, p.ShutdownWithContext(ctx))
+	testkit.NoError(t, p.ShutdownWithContext(ctx))
 	if h, err := n.c.UnitHistory(ctx, client.Unit{Type: "user", ID: "eve"}); err != nil || len(h.Events) != 1 || h.Events[0].OrderID != "4711" {
 		t.Errorf("the purchase tracked before the provider was ready is stored as %+v, %v", h.Events, err)
 	}

@@ -19,6 +19,7 @@ import (
 	"github.com/xpd-platform/xpd/internal/pgtemp"
 	"github.com/xpd-platform/xpd/internal/pgtest"
 	"github.com/xpd-platform/xpd/internal/poll"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/pgcluster/internal/installed"
 	"github.com/xpd-platform/xpd/pgcluster/internal/major"
 	"github.com/xpd-platform/xpd/pgcluster/internal/userfs"
@@ -30,13 +31,6 @@ type fixture struct {
 	dir   string
 	owner userfs.Owner
 	pg    installed.PostgreSQL
-}
-
-func (b fixture) must(err error) {
-	b.t.Helper()
-	if err != nil {
-		b.t.Fatal(err)
-	}
 }
 
 type server struct {
@@ -68,14 +62,14 @@ func (s server) start(upstream *server) {
 	if upstream != nil {
 		settings["primary_conninfo"] = upstream.dsn()
 	}
-	s.b.must(s.Start(s.b.t.Context(), s.b.pg, settings))
-	s.b.t.Cleanup(func() { s.b.must(s.Stop(context.WithoutCancel(s.b.t.Context()), 0)) })
+	testkit.NoError(s.b.t, s.Start(s.b.t.Context(), s.b.pg, settings))
+	s.b.t.Cleanup(func() { testkit.NoError(s.b.t, s.Stop(context.WithoutCancel(s.b.t.Context()), 0)) })
 	s.awaitCondition("SELECT true")
 }
 
 func (s server) awaitCondition(sql string) {
 	s.b.t.Helper()
-	s.b.must(poll.Until(s.b.t.Context(), 10*time.Millisecond, func(ctx context.Context) (ok bool, _ error) {
+	testkit.NoError(s.b.t, poll.Until(s.b.t.Context(), 10*time.Millisecond, func(ctx context.Context) (ok bool, _ error) {
 		if !s.IsRunning() {
 			return false, fmt.Errorf("%s: %s", s.Data, s.LogTail())
 		}
@@ -87,21 +81,21 @@ func (s server) awaitCondition(sql string) {
 func (s server) exec(statements ...string) {
 	s.b.t.Helper()
 	for _, sql := range statements {
-		s.b.must(s.withConn(s.b.t.Context(), "postgres", func(c *pgx.Conn) error { _, err := c.Exec(s.b.t.Context(), sql); return err }))
+		testkit.NoError(s.b.t, s.withConn(s.b.t.Context(), "postgres", func(c *pgx.Conn) error { _, err := c.Exec(s.b.t.Context(), sql); return err }))
 	}
 }
 
 func (s server) stop() wal.Control {
 	s.b.t.Helper()
-	s.b.must(s.Stop(s.b.t.Context(), time.Hour))
+	testkit.NoError(s.b.t, s.Stop(s.b.t.Context(), time.Hour))
 	c, err := wal.ReadControl(s.b.t.Context(), s.Owner, s.b.pg.Dir, s.Data)
-	s.b.must(err)
+	testkit.NoError(s.b.t, err)
 	return c
 }
 
 func (s server) hashFiles() map[string][sha256.Size]byte {
 	all := map[string][sha256.Size]byte{}
-	s.b.must(fs.WalkDir(os.DirFS(s.Data), ".", func(path string, e fs.DirEntry, err error) error {
+	testkit.NoError(s.b.t, fs.WalkDir(os.DirFS(s.Data), ".", func(path string, e fs.DirEntry, err error) error {
 		if err != nil || e.IsDir() {
 			return err
 		}
@@ -118,27 +112,27 @@ func TestConversion(t *testing.T) {
 	ctx, b := t.Context(), fixture{t: t, dir: pgtest.Dir(t)}
 	var err error
 	b.owner.Credential, err = pgtest.Credential()
-	b.must(err)
+	testkit.NoError(b.t, err)
 	b.pg, err = installed.Criteria{Dir: pgtest.BinDir(t)}.Find()
-	b.must(err)
+	testkit.NoError(b.t, err)
 	_, err = pgtemp.NewServer(b.dir, "p", "")
-	b.must(err)
+	testkit.NoError(b.t, err)
 	primary, source, other := b.newServer("p"), b.newServer("a"), b.newServer("b")
 	primary.start(nil)
 	primary.exec("CREATE TABLE t (n serial PRIMARY KEY, m text)", "INSERT INTO t (m) SELECT md5(i::text) FROM generate_series(1, 5000) i",
 		"VACUUM FULL pg_attribute", "SELECT lo_from_bytea(4711, 'x')", "CREATE UNLOGGED TABLE u (n int)", "ALTER SYSTEM SET work_mem = '7MB'")
-	b.must(b.owner.ReplaceUnsynced(filepath.Join(primary.Data, "server.crt"), []byte("mine")))
+	testkit.NoError(b.t, b.owner.ReplaceUnsynced(filepath.Join(primary.Data, "server.crt"), []byte("mine")))
 	for _, s := range []server{source, other} {
-		b.must(s.Copy(ctx, b.pg, primary.dsn(), s.Data+".copy"))
+		testkit.NoError(b.t, s.Copy(ctx, b.pg, primary.dsn(), s.Data+".copy"))
 		s.start(&primary)
 	}
 	fresh, linked := b.newServer("a.new"), b.newServer("b.new")
 	c := major.Conversion{Workspace: fresh.Workspace, Old: b.pg, New: b.pg, Data: source.Data, LinkedCopy: source.Data + ".twin", NewData: fresh.Data}
-	b.must(c.Prepare(ctx, source.withConn, "postgres"))
+	testkit.NoError(b.t, c.Prepare(ctx, source.withConn, "postgres"))
 	primary.exec("CREATE TABLE later AS SELECT 1 AS n", "DELETE FROM t WHERE n > 4000")
 	primary.awaitCondition("SELECT count(*) = 2 FROM pg_stat_replication WHERE state = 'streaming'")
 	end, _, err := wal.In(primary.Data, b.owner).End(primary.stop())
-	b.must(err)
+	testkit.NoError(b.t, err)
 	var control wal.Control
 	for _, s := range []server{other, source} {
 		s.awaitCondition(fmt.Sprintf("SELECT pg_last_wal_replay_lsn() >= '%s'", end.LSN))
@@ -148,14 +142,14 @@ func TestConversion(t *testing.T) {
 	}
 
 	before, beforeOther := source.hashFiles(), other.hashFiles()
-	b.must(c.Convert(ctx, control, end.LSN, func(string) {}))
+	testkit.NoError(b.t, c.Convert(ctx, control, end.LSN, func(string) {}))
 	var pack bytes.Buffer
-	b.must(major.Pack(b.owner, source.Data, fresh.Data, &pack))
+	testkit.NoError(b.t, major.Pack(b.owner, source.Data, fresh.Data, &pack))
 	if err := major.Unpack(b.owner, other.Data, linked.Data, bytes.NewReader(pack.Bytes()[:pack.Len()/2])); err == nil {
 		t.Error("Unpack accepted a truncated archive")
 	}
-	b.must(major.Remove(ctx, b.owner, linked.Data))
-	b.must(major.Unpack(b.owner, other.Data, linked.Data, &pack))
+	testkit.NoError(b.t, major.Remove(ctx, b.owner, linked.Data))
+	testkit.NoError(b.t, major.Unpack(b.owner, other.Data, linked.Data, &pack))
 	if !maps.Equal(before, source.hashFiles()) || !maps.Equal(beforeOther, other.hashFiles()) {
 		t.Error("the original data directories were modified")
 	}
@@ -170,12 +164,12 @@ func TestConversion(t *testing.T) {
 	}
 	fresh.awaitCondition("SELECT analyze_count = 1 FROM pg_stat_user_tables WHERE relname = 't'") // Analyze continued after the failure.
 	fresh.exec("DROP TABLE odd")
-	b.must(major.Analyze(ctx, fresh.withConn, "postgres", true))
+	testkit.NoError(b.t, major.Analyze(ctx, fresh.withConn, "postgres", true))
 	fresh.exec("INSERT INTO u VALUES (1)", "INSERT INTO t (m) VALUES ('new')")
 	linked.awaitCondition("SELECT count(*) = 1 FROM t WHERE m = 'new'")
 	var got string
 	var paths []string
-	b.must(linked.withConn(ctx, "postgres", func(c *pgx.Conn) error {
+	testkit.NoError(b.t, linked.withConn(ctx, "postgres", func(c *pgx.Conn) error {
 		return c.QueryRow(ctx, `SELECT concat_ws(' ', count(*), max(n) > 5000, (SELECT n FROM later), lo_get(4711), current_setting('work_mem'), pg_read_file('server.crt'),
 			(SELECT count(*) FROM pg_stats WHERE tablename = 't')),
 			ARRAY[pg_relation_filepath('t'), pg_relation_filepath('pg_largeobject'), pg_relation_filepath('pg_largeobject_loid_pn_index')] FROM t`).Scan(&got, &paths)

@@ -12,6 +12,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/xpd-platform/xpd/internal/pgtest"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/internal/yamlfile"
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/pgcluster/internal/objects"
@@ -48,16 +49,9 @@ func startServer(t *testing.T) fixture {
 	}}
 }
 
-func (f fixture) must(err error) {
-	f.t.Helper()
-	if err != nil {
-		f.t.Fatal(err)
-	}
-}
-
 func (f fixture) exec(database, sql string) {
 	f.t.Helper()
-	f.must(f.WithConn(f.t.Context(), database, func(conn *pgx.Conn) error {
+	testkit.NoError(f.t, f.WithConn(f.t.Context(), database, func(conn *pgx.Conn) error {
 		_, err := conn.Exec(f.t.Context(), sql)
 		return err
 	}))
@@ -73,20 +67,20 @@ func (f fixture) assert(database string, conditions ...string) {
 func (f fixture) reconcile(text string, commit bool) spec.Plan {
 	f.t.Helper()
 	node, err := yamlfile.Parse([]byte(text))
-	f.must(err)
+	testkit.NoError(f.t, err)
 	encoded, err := yamlfile.ToJSON(node)
-	f.must(err)
+	testkit.NoError(f.t, err)
 	run := spec.Run{Commit: commit, AllowDrop: true, Credentials: func(name string) (string, error) { return name, nil }}
-	f.must(json.Unmarshal(encoded, &run.Objects))
+	testkit.NoError(f.t, json.Unmarshal(encoded, &run.Objects))
 	return objects.Reconcile(f.t.Context(), f.Server, run)
 }
 
 func (f fixture) export() string {
 	f.t.Helper()
 	state, err := objects.Export(f.t.Context(), f.Server)
-	f.must(err)
+	testkit.NoError(f.t, err)
 	text, err := json.Marshal(state)
-	f.must(err)
+	testkit.NoError(f.t, err)
 	return string(text)
 }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/xpd-platform/xpd/internal/pgtest"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/internal/tracking"
 )
 
@@ -45,7 +46,7 @@ func (f fixture) expectPlan(text, want string) {
 func (f fixture) runOnShop(program string, args ...string) {
 	f.t.Helper()
 	var server []string
-	f.must(f.WithConn(f.t.Context(), "", func(conn *pgx.Conn) error {
+	testkit.NoError(f.t, f.WithConn(f.t.Context(), "", func(conn *pgx.Conn) error {
 		server = []string{"-h", conn.Config().Host, "-p", fmt.Sprint(conn.Config().Port), "-d", "shop"}
 		return nil
 	}))

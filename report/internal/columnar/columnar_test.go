@@ -26,6 +26,7 @@ import (
 	"github.com/xpd-platform/xpd/internal/pgtest"
 	"github.com/xpd-platform/xpd/internal/pgtx"
 	"github.com/xpd-platform/xpd/internal/poll"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/migrations"
 )
 
@@ -60,17 +61,10 @@ func (h *harness) startCopy() {
 	h.t.Cleanup(h.stop)
 }
 
-func (h *harness) must(err error) {
-	h.t.Helper()
-	if err != nil {
-		h.t.Fatal(err)
-	}
-}
-
 func (h *harness) exec(sql string) {
 	h.t.Helper()
 	_, err := h.pool.Exec(h.t.Context(), sql)
-	h.must(err)
+	testkit.NoError(h.t, err)
 }
 
 func (h *harness) await(what string, isDone func() bool) {
@@ -155,15 +149,15 @@ func TestCopy_equalsPostgreSQL(t *testing.T) {
 			t.Parallel()
 			h, random, ctx := newHarness(t), rand.New(rand.NewPCG(seed, 0)), t.Context()
 			late, err := pgx.ConnectConfig(ctx, h.pool.Config().ConnConfig)
-			h.must(err)
+			testkit.NoError(h.t, err)
 			defer late.Close(ctx)
 			h.startCopy()
 			for round := range 8 {
 				_, err := late.Exec(ctx, `BEGIN;`+insertEventsSQL(1000*(round+1), 1+random.IntN(100)))
-				h.must(err)
+				testkit.NoError(h.t, err)
 				for range 12 {
 					h.exec(randomChangeSQL(random))
-					h.must(Prune(ctx, h.o.DB))
+					testkit.NoError(h.t, Prune(ctx, h.o.DB))
 				}
 				if round%2 == 1 {
 					h.stop() // Stopping kills the engine, often within a step.
@@ -171,7 +165,7 @@ func TestCopy_equalsPostgreSQL(t *testing.T) {
 				}
 				h.checkEqual()
 				_, err = late.Exec(ctx, `COMMIT`)
-				if h.must(err); round == 4 {
+				if testkit.NoError(h.t, err); round == 4 {
 					h.exec(`SELECT start_event_partition('event_next')`)
 				}
 			}
@@ -187,9 +181,9 @@ func TestCopy_rebuildsItself(t *testing.T) {
 	overwrite := func(offset int) func(*harness) {
 		return func(h *harness) {
 			data, err := os.ReadFile(h.o.file())
-			h.must(err)
+			testkit.NoError(h.t, err)
 			copy(data[offset:], bytes.Repeat([]byte("x"), len(data)))
-			h.must(os.WriteFile(h.o.file(), data, 0o600))
+			testkit.NoError(h.t, os.WriteFile(h.o.file(), data, 0o600))
 		}
 	}
 	for name, damage := range map[string]func(*harness){
@@ -198,7 +192,7 @@ func TestCopy_rebuildsItself(t *testing.T) {
 		"a table was truncated":             func(h *harness) { h.exec(`TRUNCATE event`) },
 		"the node was down for a day": func(h *harness) {
 			h.exec(`DELETE FROM event WHERE items_total < 100; UPDATE columnar_copy SET seen_at = now() - interval '25 hours'`)
-			h.must(Prune(h.t.Context(), h.o.DB))
+			testkit.NoError(h.t, Prune(h.t.Context(), h.o.DB))
 		},
 		"the header is damaged":  overwrite(0),
 		"the blocks are damaged": overwrite(3 * 4096),
@@ -209,8 +203,8 @@ func TestCopy_rebuildsItself(t *testing.T) {
 			h.startCopy()
 			h.checkEqual()
 			s, err := h.follower.Load().process.Connect(t.Context())
-			h.must(err)
-			h.must(s.Exec(t.Context(), `FORCE CHECKPOINT`))
+			testkit.NoError(h.t, err)
+			testkit.NoError(h.t, s.Exec(t.Context(), `FORCE CHECKPOINT`))
 			s.Close()
 			h.stop()
 			damage(h)
@@ -261,14 +255,14 @@ func TestCopy_survivesMaintenance(t *testing.T) {
 	for _, sql := range []string{`VACUUM (FULL, FREEZE, ANALYZE) event, pg_attribute, pg_trigger`, `ALTER TABLE event ADD note text`, `DELETE FROM event_old`} {
 		h.exec(sql)
 	}
-	h.must(pgtx.Write(t.Context(), h.o.DB, func(ctx context.Context, tx pgx.Tx) error {
+	testkit.NoError(h.t, pgtx.Write(t.Context(), h.o.DB, func(ctx context.Context, tx pgx.Tx) error {
 		err := NoteEmptyPartition(ctx, tx, "event_old")
 		_, dropErr := tx.Exec(ctx, `DROP TABLE event_old`)
 		return errors.Join(err, dropErr)
 	}))
 	for range 3 {
 		h.checkEqual()
-		h.must(Prune(t.Context(), h.o.DB))
+		testkit.NoError(h.t, Prune(t.Context(), h.o.DB))
 	}
 	h.checkBuilds(1)
 }
@@ -292,7 +286,7 @@ func TestCopy_removesErasedRowsFromItsFiles(t *testing.T) {
 	h.exec(`UPDATE event SET order_id = '` + secret + `' WHERE items_total = 7`)
 	filesHaveSecret := func() bool {
 		entries, err := os.ReadDir(h.o.Dir)
-		h.must(err)
+		testkit.NoError(h.t, err)
 		return slices.ContainsFunc(entries, func(e os.DirEntry) bool {
 			data, _ := os.ReadFile(filepath.Join(h.o.Dir, e.Name())) // The file may have been renamed.
 			return bytes.Contains(data, []byte(secret))
@@ -327,7 +321,7 @@ func TestCopy_reportsFailures(t *testing.T) {
 			tt.configure(&h.o)
 			if h.startCopy(); tt.signal != 0 {
 				h.checkEqual()
-				h.must(syscall.Kill(h.follower.Load().process.PID(), tt.signal))
+				testkit.NoError(h.t, syscall.Kill(h.follower.Load().process.PID(), tt.signal))
 			}
 			h.await("a finding names the cause", func() bool { return strings.Contains(fmt.Sprint(h.Findings()), want) })
 			if tt.signal == 0 {
@@ -350,7 +344,7 @@ func TestCopy_doesNotCountRebuildsAsCrashes(t *testing.T) {
 		h.await("the copy is rebuilt", func() bool { return h.status.builds.Load() == builds })
 		h.checkEqual()
 	}
-	h.must(syscall.Kill(h.follower.Load().process.PID(), syscall.SIGKILL)) // A fifth crash would delete the copy.
+	testkit.NoError(h.t, syscall.Kill(h.follower.Load().process.PID(), syscall.SIGKILL)) // A fifth crash would delete the copy.
 	h.await("the engine is restarted", func() bool { return h.status.restarts.Load() == 1 })
 	h.checkEqual()
 	h.checkBuilds(5)
@@ -392,11 +386,11 @@ func TestCopy_stopsServingWhileWritesAreBlocked(t *testing.T) {
 func TestEngine_accessesOnlyItsDirectory(t *testing.T) {
 	t.Parallel()
 	h, outside := newHarness(t), filepath.Join(t.TempDir(), "outside.txt")
-	h.must(os.WriteFile(outside, []byte("text"), 0o600))
+	testkit.NoError(h.t, os.WriteFile(outside, []byte("text"), 0o600))
 	h.startCopy()
 	h.checkEqual()
 	s, err := h.follower.Load().process.Connect(t.Context())
-	h.must(err)
+	testkit.NoError(h.t, err)
 	defer s.Close()
 	for sql, want := range map[string]string{
 		`SELECT content FROM read_text(` + engine.Quote(outside) + `)`: "Permission Error",

@@ -13,6 +13,7 @@ import (
 	"github.com/xpd-platform/xpd/cmd/pgctl/internal/recovery"
 	"github.com/xpd-platform/xpd/internal/pgtest"
 	"github.com/xpd-platform/xpd/internal/poll"
+	"github.com/xpd-platform/xpd/internal/testkit"
 )
 
 // oddDatabase has the maximum length, and looks like a connection string.
@@ -46,7 +47,7 @@ func (a *application) awaitTickets(t *testing.T) (ids []int) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	want := -1
-	must(t, poll.Until(ctx, 5*time.Millisecond, func(context.Context) (bool, error) {
+	testkit.NoError(t, poll.Until(ctx, 5*time.Millisecond, func(context.Context) (bool, error) {
 		a.mu.Lock()
 		defer a.mu.Unlock()
 		if ids = slices.Clone(a.ids); want < 0 {
@@ -83,7 +84,7 @@ ALTER DATABASE @ SET default_transaction_read_only = on; ALTER ROLE app IN DATAB
 	expectError(t, err, "needs roles", "The Owner, app")
 	execute(t, primary, roles)
 	result, err := r.RestoreDatabase(t.Context(), source, recovery.DatabaseRequest{Name: oddDatabase, DryRun: true})
-	if must(t, err); len(result.Warnings) != 1 || !strings.Contains(result.Warnings[0], "public.cache") {
+	if testkit.NoError(t, err); len(result.Warnings) != 1 || !strings.Contains(result.Warnings[0], "public.cache") {
 		t.Errorf("the result of the dry run is %+v", result)
 	}
 	expectValue(t, primary, "SELECT count(*) FROM pg_database WHERE oid >= 16384", "0")
@@ -91,7 +92,7 @@ ALTER DATABASE @ SET default_transaction_read_only = on; ALTER ROLE app IN DATAB
 	t.Log("The dropped database equals the copy, including its properties. A killed restore has left a database.")
 	execute(t, primary, "CREATE DATABASE xpd_restoring")
 	_, err = r.RestoreDatabase(t.Context(), source, request)
-	must(t, err)
+	testkit.NoError(t, err)
 	expectDump(t, live, dumpDatabase(t, source, "--create"), "--create")
 	_, err = r.RestoreDatabase(t.Context(), source, request)
 	expectError(t, err, "was created during the restore")
@@ -111,7 +112,7 @@ ALTER DATABASE @ SET default_transaction_read_only = on; ALTER ROLE app IN DATAB
 		}
 	}
 	_, err = r.RestoreDatabase(t.Context(), source, request)
-	if must(t, err); app.awaitTickets(t)[0] != 20001 {
+	if testkit.NoError(t, err); app.awaitTickets(t)[0] != 20001 {
 		t.Errorf("the first ticket has the ID %d", app.awaitTickets(t)[0])
 	}
 
@@ -139,9 +140,9 @@ ALTER DATABASE @ SET default_transaction_read_only = on; ALTER ROLE app IN DATAB
 	onStep = func(string) {}
 	idle := connect(t, live)
 	_, err = idle.Exec(t.Context(), "BEGIN; SELECT FROM tickets LIMIT 1")
-	must(t, err)
+	testkit.NoError(t, err)
 	result, err = r.RestoreDatabase(t.Context(), source, request)
-	must(t, err)
+	testkit.NoError(t, err)
 	ids := app.awaitTickets(t)
 	stopApp()
 	if idle.Ping(t.Context()) == nil || !slices.IsSorted(ids) || len(slices.Compact(slices.Clone(ids))) != len(ids) {
@@ -153,9 +154,9 @@ ALTER DATABASE @ SET default_transaction_read_only = on; ALTER ROLE app IN DATAB
 	expectError(t, err, "not currently accepting connections")
 	execute(t, primary, "ALTER DATABASE "+pgx.Identifier{result.KeptAs}.Sanitize()+" ALLOW_CONNECTIONS true")
 	_, err = r.RestoreTables(t.Context(), kept, recovery.TableRequest{Database: oddDatabase, Tables: []string{"tickets", oddTable}, MissingRows: true})
-	must(t, err)
+	testkit.NoError(t, err)
 	var found int
-	if must(t, connect(t, live).QueryRow(t.Context(), "SELECT count(*) FROM tickets WHERE id = ANY ($1)", ids).Scan(&found)); found != len(ids) {
+	if testkit.NoError(t, connect(t, live).QueryRow(t.Context(), "SELECT count(*) FROM tickets WHERE id = ANY ($1)", ids).Scan(&found)); found != len(ids) {
 		t.Errorf("the two databases have %d of %d acknowledged tickets", found, len(ids))
 	}
 }

@@ -15,17 +15,11 @@ import (
 
 	"github.com/xpd-platform/xpd/cmd/pgctl/internal/recovery"
 	"github.com/xpd-platform/xpd/internal/pgtest"
+	"github.com/xpd-platform/xpd/internal/testkit"
 )
 
 //go:embed testdata/shop.sql
 var shopSQL string
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
 
 func expectError(t *testing.T, err error, parts ...string) {
 	t.Helper()
@@ -39,7 +33,7 @@ func expectError(t *testing.T, err error, parts ...string) {
 func connect(t *testing.T, db recovery.Conninfo) *pgx.Conn {
 	t.Helper()
 	conn, err := pgx.Connect(t.Context(), string(db.With("client_encoding", "UTF8")))
-	must(t, err)
+	testkit.NoError(t, err)
 	t.Cleanup(func() { _ = conn.Close(context.WithoutCancel(t.Context())) })
 	return conn
 }
@@ -50,7 +44,7 @@ func execute(t *testing.T, db recovery.Conninfo, statements ...string) {
 	defer conn.Close(t.Context())
 	for _, sql := range statements {
 		_, err := conn.Exec(t.Context(), sql)
-		must(t, err)
+		testkit.NoError(t, err)
 	}
 }
 
@@ -59,7 +53,7 @@ func expectValue(t *testing.T, db recovery.Conninfo, sql, want string) {
 	conn := connect(t, db)
 	defer conn.Close(t.Context())
 	var got string
-	if must(t, conn.QueryRow(t.Context(), "WITH q (v) AS ("+sql+") SELECT coalesce(string_agg(v::text, ' '), '') FROM q").Scan(&got)); got != want {
+	if testkit.NoError(t, conn.QueryRow(t.Context(), "WITH q (v) AS ("+sql+") SELECT coalesce(string_agg(v::text, ' '), '') FROM q").Scan(&got)); got != want {
 		t.Errorf("%s returns %q, want %q", sql, got, want)
 	}
 }
@@ -91,7 +85,7 @@ func openRestorer(t *testing.T, db recovery.Conninfo, onStep func(step string)) 
 			onStep(step)
 		}
 	})
-	must(t, err)
+	testkit.NoError(t, err)
 	t.Cleanup(func() { r.Close(context.WithoutCancel(t.Context())) })
 	r.BinDir = pgtest.BinDir(t)
 	return r

@@ -6,6 +6,7 @@ import (
 
 	"github.com/xpd-platform/xpd/cmd/pgctl/internal/recovery"
 	"github.com/xpd-platform/xpd/internal/pgtest"
+	"github.com/xpd-platform/xpd/internal/testkit"
 )
 
 func expectWarning(t *testing.T, warnings []string, parts ...string) {
@@ -46,27 +47,27 @@ ALTER TABLE logs DETACH PARTITION logs_2025; TRUNCATE logs RESTART IDENTITY; DEL
 	expectError(t, err, "public.logs_2025 is no longer a partition")
 
 	_, err = s.restore(t.Context(), missingRows("other_logs"))
-	must(t, err)
+	testkit.NoError(t, err)
 	expectValue(t, live, "INSERT INTO logs (year) VALUES (1) RETURNING id", "3")
 
 	request := missingRows("visits")
 	request.Where = "at::date = '2026-06-02' OR day = '03/04/2026'"
 	_, err = s.restore(t.Context(), request)
-	must(t, err)
+	testkit.NoError(t, err)
 	expectValue(t, live, "SELECT concat(id, '/', at = '2026-06-01 23:30Z', '/', day = '2026-04-03') FROM visits ORDER BY id", "1/t/f 2/f/t")
 
 	tables, err := s.restore(t.Context(), wholeTables("owners"))
-	must(t, err)
+	testkit.NoError(t, err)
 	expectWarning(t, tables.Warnings, ": default value for column id of table public.shares, function public.list_owners(), policy known on table public.shares")
 
 	execute(t, live, "CREATE SUBSCRIPTION feed CONNECTION '' PUBLICATION p WITH (connect = false, slot_name = NONE)",
 		"INSERT INTO pg_subscription_rel SELECT oid, 'visits'::regclass, 'r' FROM pg_subscription", "INSERT INTO visits VALUES (4)")
 	tables, err = s.restore(t.Context(), wholeTables("visits"))
-	must(t, err)
+	testkit.NoError(t, err)
 	expectWarning(t, tables.Warnings, "public.visits (subscription feed)", "SQL tracking")
 
 	database, err := s.restorer.RestoreDatabase(t.Context(), source, recovery.DatabaseRequest{Name: "shop", Replace: true})
-	must(t, err)
+	testkit.NoError(t, err)
 	expectValue(t, live, "SELECT nextval('renamed_id_seq')", "5001")
 	expectWarning(t, database.Warnings, ": public.dropped, public.widened_id_seq", "DROP SUBSCRIPTION there: feed", "SQL tracking")
 }
@@ -89,7 +90,7 @@ CREATE MATERIALIZED VIEW visible AS TABLE notes; ALTER MATERIALIZED VIEW visible
 CREATE MATERIALIZED VIEW broken AS SELECT 1 / (3 - count(*)) FROM notes; INSERT INTO notes VALUES (3); ALTER TABLE places OWNER TO app`)
 	s := &fixture{t: t, source: source, live: live, name: "shop", restorer: openRestorer(t, primary, nil)}
 	result, err := s.restorer.RestoreDatabase(t.Context(), source, recovery.DatabaseRequest{Name: "shop"})
-	must(t, err)
+	testkit.NoError(t, err)
 	expectWarning(t, result.Warnings, "instead of 1.4", "public.places.search", "division by zero", "public.broken")
 	expectValue(t, live, "SELECT concat_ws(' ', search, (SELECT count(*) FROM offers), (TABLE visible)) FROM places", "Koln 1 1")
 	expectValue(t, live, "SELECT count(proconfig) FROM pg_proc WHERE proname IN ('plain', 'll_to_earth')", "0")
@@ -98,6 +99,6 @@ CREATE MATERIALIZED VIEW broken AS SELECT 1 / (3 - count(*)) FROM notes; INSERT 
 
 	execute(t, live, "UPDATE places SET lat = 0")
 	tables, err := s.restore(t.Context(), wholeTables("places"))
-	must(t, err)
+	testkit.NoError(t, err)
 	expectValue(t, live.With("user", "app"), "SELECT lat FROM "+tables.Tables[0].KeptIn, "0")
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/xpd-platform/xpd/cmd/pgctl/internal/recovery"
 	"github.com/xpd-platform/xpd/internal/pgtest"
+	"github.com/xpd-platform/xpd/internal/testkit"
 )
 
 // fixture holds two databases that start out equal: the restored copy (source) and the live database.
@@ -82,7 +83,7 @@ func TestRestoreTables_undoesMistakes(t *testing.T) {
 		for _, c.request.DryRun = range []bool{true, false} { // If the dry run changed anything, the real run would count other rows.
 			var err error
 			result, err = s.restore(t.Context(), c.request)
-			must(t, err)
+			testkit.NoError(t, err)
 			var inserted, removed int64
 			for _, change := range result.Tables {
 				inserted, removed = inserted+change.Inserted, removed+change.Removed
@@ -109,28 +110,28 @@ func TestRestoreTables_respectsLaterChanges(t *testing.T) {
 	request := missingRows("payments")
 	request.Where = "id <> 3 AND is_valid(cents) -- row 3 was deleted on purpose"
 	result, err := s.restore(t.Context(), request)
-	if must(t, err); result.Tables[0].Inserted != 1 || result.Tables[0].Differing != 1 || len(result.Warnings) != 1 {
+	if testkit.NoError(t, err); result.Tables[0].Inserted != 1 || result.Tables[0].Differing != 1 || len(result.Warnings) != 1 {
 		t.Errorf("the result is %+v", result)
 	}
 	expectValue(t, s.live, "SELECT concat_ws(':', id, cents, note) FROM payments WHERE id IN (2, 3, 4, 11) ORDER BY id", "2:10:new 4:7:new 11:1:new")
 
 	execute(t, s.live, "ALTER TABLE payments DROP note")
 	result, err = s.restore(t.Context(), wholeTables("payments"))
-	must(t, err)
+	testkit.NoError(t, err)
 	expectValue(t, s.live, "SELECT id || ':' || cents FROM "+result.Tables[0].KeptIn+" ORDER BY id", "4:7 11:1")
 	expectValue(t, s.live, "SELECT has_schema_privilege('pg_monitor', '"+result.KeptSchema+"', 'USAGE')", "false")
 	expectValue(t, s.live, "INSERT INTO payments (cents) VALUES (1) RETURNING id", "12")
 
 	execute(t, s.live, "DELETE FROM customers WHERE name = 'Cy'")
 	result, err = s.restore(t.Context(), missingRows("customers"))
-	if must(t, err); !slices.ContainsFunc(result.Warnings, func(w string) bool { return strings.Contains(w, "public.payments") }) {
+	if testkit.NoError(t, err); !slices.ContainsFunc(result.Warnings, func(w string) bool { return strings.Contains(w, "public.payments") }) {
 		t.Errorf("no warning names the table to which the deletion cascaded: %+v", result)
 	}
 
 	// The table is restored, with a warning, even if newer rows violate a foreign key to the table.
 	execute(t, s.live, "DROP TABLE payments CASCADE", "INSERT INTO refunds VALUES (99)")
 	result, err = s.restore(t.Context(), wholeTables("payments"))
-	if must(t, err); len(result.Warnings) != 1 || !strings.Contains(result.Warnings[0], "(payment)=(99)") {
+	if testkit.NoError(t, err); len(result.Warnings) != 1 || !strings.Contains(result.Warnings[0], "(payment)=(99)") {
 		t.Errorf("the result is %+v", result)
 	}
 }
@@ -191,11 +192,11 @@ func TestRestoreTables_concurrency(t *testing.T) {
 	// The restore waits for a transaction that deletes a referenced row, tries again, and then finds the row gone.
 	app := connect(t, s.live)
 	_, err = app.Exec(t.Context(), "BEGIN; DELETE FROM customers WHERE name = 'Cy'")
-	must(t, err)
+	testkit.NoError(t, err)
 	s.onStep = func(step string) {
 		if strings.HasPrefix(step, "waiting for other sessions") {
 			_, err := app.Exec(t.Context(), "COMMIT")
-			must(t, err)
+			testkit.NoError(t, err)
 		}
 	}
 	_, err = s.restore(t.Context(), missingRows("payments"))
@@ -210,7 +211,7 @@ func TestRestoreTables_readsAsAnOrdinaryRole(t *testing.T) {
 	execute(t, s.live, "CREATE ROLE reader_"+s.name+" LOGIN IN ROLE pg_read_all_data", "DROP TABLE orders")
 	s.source = s.source.With("user", "reader_"+s.name)
 	_, err := s.restore(t.Context(), wholeTables("orders"))
-	must(t, err)
+	testkit.NoError(t, err)
 	_, err = s.restore(t.Context(), wholeTables("payments")) // The policy would hide every row from this role.
 	expectError(t, err, "row-level security")
 	expectDump(t, s.live, want)

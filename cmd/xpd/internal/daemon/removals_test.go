@@ -4,9 +4,9 @@ import (
 	"errors"
 	"path/filepath"
 	"testing"
-	"time"
 
 	"github.com/xpd-platform/xpd/failover"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
@@ -36,7 +36,7 @@ func TestDaemon_persistRemovals_removedMeanwhile(t *testing.T) {
 	d := newDaemon(t)
 	known, _ := d.raft.State()
 	removed := failover.State{Members: d.Members, Gone: []pgcluster.NodeID{"n4"}}
-	eventually(t, "a leader", func() bool {
+	testkit.Await(t, "a leader", func() bool {
 		_, err := d.raft.Barrier(t.Context())
 		if err == nil {
 			_, base := d.raft.State()
@@ -51,22 +51,12 @@ func TestDaemon_persistRemovals_removedMeanwhile(t *testing.T) {
 	ctx, cancel := newCleanupContext(t)
 	ended := make(chan error, 1)
 	go func() { ended <- d.persistRemovals(ctx, known.Gone) }()
-	eventually(t, "a snapshot", func() bool {
+	testkit.Await(t, "a snapshot", func() bool {
 		found, err := filepath.Glob(filepath.Join(d.Dir, "raft", "snapshots", "*", "state.bin"))
 		return err == nil && len(found) > 0
 	})
 	cancel()
 	if err := <-ended; err != nil {
 		t.Errorf("persistRemovals() = %v", err)
-	}
-}
-
-// eventually waits until done reports true.
-func eventually(t *testing.T, what string, done func() bool) {
-	t.Helper()
-	for end := time.Now().Add(time.Minute); !done(); <-time.After(10 * time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatalf("timed out waiting for %s", what)
-		}
 	}
 }

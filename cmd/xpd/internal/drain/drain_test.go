@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/xpd-platform/xpd/internal/pgtest"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/internal/tracking"
 	"github.com/xpd-platform/xpd/internal/tracking/wire"
 )
@@ -19,7 +20,7 @@ func TestDrain_storesEachCommittedRowOnce(t *testing.T) {
 	late := f.connect("shop")
 	_, err := late.Exec(t.Context(), `BEGIN ISOLATION LEVEL SERIALIZABLE; SELECT xpd.track('late', 'user', i) FROM generate_series(1, 1500) i;
 		SAVEPOINT s; SELECT xpd.track('undone', 'user', 1); ROLLBACK TO s`)
-	f.must(err)
+	testkit.NoError(f.t, err)
 	f.exec("shop", "BEGIN; SELECT xpd.track('undone', 'user', 1); ROLLBACK")
 	f.exec("shop", "SELECT xpd.track('early', 'user', i) FROM generate_series(1, 2000) i; CREATE TABLE backup AS TABLE xpd.queue")
 	f.drain()
@@ -28,14 +29,14 @@ func TestDrain_storesEachCommittedRowOnce(t *testing.T) {
 
 	f.exec("shop", "SELECT xpd.track('newer', 'user', i) FROM generate_series(1, 700) i")
 	_, err = late.Exec(t.Context(), "COMMIT")
-	f.must(err)
+	testkit.NoError(f.t, err)
 	f.drain()
 	f.expect("postgres", countEventsSQL, "early 2000 | late 1500 | newer 700")
 
 	// A round does not visit the transactions that it has drained, so only the measurement finds restored rows.
 	f.exec("shop", "UPDATE backup SET queued_at = queued_at - interval '1 hour'; INSERT INTO xpd.queue TABLE backup")
 	f.worker.nextMeasure = time.Time{}
-	f.must(f.worker.drainRound(t.Context()))
+	testkit.NoError(f.t, f.worker.drainRound(t.Context()))
 	f.expect("shop", "SELECT count(*) FROM xpd.queue", "2000")
 	f.worker.queue.close(t.Context())
 	f.drain()
@@ -76,7 +77,7 @@ func TestTask_yieldsToCommandsAndIgnoresCopies(t *testing.T) {
 	f := startFixture(t, "")
 	task := f.drainer.Task()
 	defer task.Stop()
-	f.must(task.Step(t.Context()))
+	testkit.NoError(f.t, task.Step(t.Context()))
 	awaitEvent := func(eventType string) {
 		f.exec("shop", "SELECT xpd.track('"+eventType+"', 'user', 1)")
 		f.cluster.WaitUntil(0, "SELECT EXISTS (SELECT FROM event WHERE type = $1)", eventType)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/xpd-platform/xpd/api/apitest"
 	"github.com/xpd-platform/xpd/internal/pgtest"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/internal/tracking"
 	"github.com/xpd-platform/xpd/pgcluster"
 )
@@ -36,7 +37,7 @@ func startFixture(t *testing.T, createOptions string) *fixture {
 	f.exec("shop", "CREATE SCHEMA xpd AUTHORIZATION xpd_tracking; SET ROLE xpd_tracking;"+tracking.SchemaSQL)
 	var err error
 	f.pool, err = pgxpool.New(t.Context(), f.cluster.DSN(0))
-	f.must(err)
+	testkit.NoError(f.t, err)
 	t.Cleanup(f.pool.Close)
 	f.server = apitest.Serve(t, f.pool)
 	primary := tracking.Primary{DB: pgtest.DB{Pool: f.pool}, Config: func() (*pgx.ConnConfig, error) {
@@ -50,17 +51,10 @@ func startFixture(t *testing.T, createOptions string) *fixture {
 	return f
 }
 
-func (f *fixture) must(err error) {
-	f.t.Helper()
-	if err != nil {
-		f.t.Fatal(err)
-	}
-}
-
 func (f *fixture) connect(database string) *pgx.Conn {
 	f.t.Helper()
 	conn, err := pgx.Connect(f.t.Context(), f.cluster.DSN(0)+" dbname="+database)
-	f.must(err)
+	testkit.NoError(f.t, err)
 	f.t.Cleanup(func() { _ = conn.Close(context.WithoutCancel(f.t.Context())) })
 	return conn
 }
@@ -73,7 +67,10 @@ func (f *fixture) tryExec(database, sql string) error {
 	return err
 }
 
-func (f *fixture) exec(database, sql string) { f.t.Helper(); f.must(f.tryExec(database, sql)) }
+func (f *fixture) exec(database, sql string) {
+	f.t.Helper()
+	testkit.NoError(f.t, f.tryExec(database, sql))
+}
 
 // expect compares the values of a query with one column, sorted and joined by " | ".
 func (f *fixture) expect(database, sql, want string) {
@@ -81,7 +78,7 @@ func (f *fixture) expect(database, sql, want string) {
 	conn := f.connect(database)
 	defer conn.Close(f.t.Context())
 	var got string
-	f.must(conn.QueryRow(f.t.Context(), `SELECT coalesce(string_agg(v::text, ' | ' ORDER BY v::text COLLATE "C"), '') FROM (`+sql+`) q (v)`).Scan(&got))
+	testkit.NoError(f.t, conn.QueryRow(f.t.Context(), `SELECT coalesce(string_agg(v::text, ' | ' ORDER BY v::text COLLATE "C"), '') FROM (`+sql+`) q (v)`).Scan(&got))
 	if got != want {
 		f.t.Errorf("%s\n got %s\nwant %s", sql, got, want)
 	}
@@ -91,7 +88,7 @@ func (f *fixture) expect(database, sql, want string) {
 func (f *fixture) drain() {
 	f.t.Helper()
 	f.worker.nextMeasure = time.Now().Add(time.Hour)
-	f.must(f.worker.drainRound(f.t.Context()))
+	testkit.NoError(f.t, f.worker.drainRound(f.t.Context()))
 	f.worker.queue.close(f.t.Context())
 }
 

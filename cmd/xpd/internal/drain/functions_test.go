@@ -10,6 +10,7 @@ import (
 
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/internal/words"
 )
 
@@ -28,7 +29,7 @@ func TestTrack_takesOrdinaryTypes(t *testing.T) {
 		SELECT xpd.track('rate', 'user', 9::bigint, id => '`+id+`', value => 4.5, properties => '{"gift": true, "cart": [1]}', occurred_at => '2024-01-02 03:04:05Z')
 		FROM generate_series(1, 2)`)
 	_, err := f.connect("shop").Exec(t.Context(), "SELECT xpd.track($1, $2, $3, order_id => $4, items_total => $5, currency => $6)", "purchase", "user", "d", "D", 6, "EUR")
-	f.must(err)
+	testkit.NoError(f.t, err)
 	f.drain()
 	f.expect("shop", "SELECT reason FROM xpd.rejected UNION ALL SELECT kind FROM xpd.queue", "")
 	f.expect("postgres", "SELECT concat_ws(' ', type, items_total, discounts, currency, order_id, value, properties) FROM event",
@@ -48,8 +49,8 @@ func TestTrack_takesOrdinaryTypes(t *testing.T) {
 		}
 		return nil
 	})
-	f.must(err)
-	f.must(rows.Err())
+	testkit.NoError(f.t, err)
+	testkit.NoError(f.t, rows.Err())
 }
 
 func TestTrack_failsOrRejects(t *testing.T) {
@@ -97,8 +98,8 @@ func TestDrain_rejectsRowsWithoutBlockingOthers(t *testing.T) {
 
 	f.exec("shop", "UPDATE xpd.rejected SET rejected_at = rejected_at - interval '31 days' WHERE kind <> 'exposure'")
 	_, err := f.worker.queue.open(t.Context())
-	f.must(err)
-	f.must(f.worker.queue.expireRejected(t.Context()))
+	testkit.NoError(f.t, err)
+	testkit.NoError(f.t, f.worker.queue.expireRejected(t.Context()))
 	f.expect("shop", "SELECT kind FROM xpd.rejected", "exposure")
 }
 
@@ -115,24 +116,24 @@ func TestDrain_storesExposuresAndRespectsErasures(t *testing.T) {
 	t.Parallel()
 	f := startFixture(t, "")
 	c, err := client.New([]string{f.server.URL}, nil)
-	f.must(err)
+	testkit.NoError(f.t, err)
 	_, err = c.CreateLayer(t.Context(), "shop", "user")
-	f.must(err)
+	testkit.NoError(f.t, err)
 	_, err = c.CreateExperiment(t.Context(), client.Definition{
 		Key: "banner", Layer: "shop", Slots: []client.Slots{{From: 0, To: 10000}},
 		Treatments: []client.Arm{{Key: "a", Weight: 1, Control: true}, {Key: "b", Weight: 1}},
 	})
-	f.must(err)
+	testkit.NoError(f.t, err)
 	_, err = c.MoveExperiment(t.Context(), "banner", client.Start, 0)
-	f.must(err)
+	testkit.NoError(f.t, err)
 	for _, id := range []string{"1", "2", "3"} {
 		_, err = c.Treatments(t.Context(), client.Unit{Type: "user", ID: id}, "banner")
-		f.must(err)
+		testkit.NoError(f.t, err)
 	}
 	f.exec("shop", `SELECT xpd.expose('banner', 'user', 1), xpd.expose('banner', 'user', 4), xpd.track('erased', 'user', 3),
 		xpd.expose(experiments => '{banner}', unit_type => 'user', unit_id => '2', runs => '{"banner": 1}')`)
 	_, err = f.server.Store.ForgetUnit(t.Context(), experiment.Unit{Type: "user", ID: "3"})
-	f.must(err)
+	testkit.NoError(f.t, err)
 	f.exec("shop", "SELECT xpd.track('returned', 'user', 3)")
 	f.drain()
 	f.expect("postgres", "SELECT count(*) FROM exposure", "2")

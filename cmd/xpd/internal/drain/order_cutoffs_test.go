@@ -12,6 +12,7 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/experiment/pgstore"
 	"github.com/xpd-platform/xpd/internal/ordertable"
+	"github.com/xpd-platform/xpd/internal/testkit"
 )
 
 // In these cases, one order reaches xpd by several paths.
@@ -28,7 +29,7 @@ func TestOrders_fromSeveralPathsAtTheStop(t *testing.T) {
 		e := purchase("1", 1000, time.Time{})
 		e.ID = experiment.EventID(uuid.New())
 		_, err := s.server.Store.Record(s.t.Context(), []experiment.Event{e})
-		s.must(err)
+		testkit.NoError(s.t, err)
 	}
 	for name, c := range map[string]struct {
 		before, after func(*shop)
@@ -77,11 +78,11 @@ func TestOrders_fromSeveralPathsAtTheStop(t *testing.T) {
 			e := refund("2")
 			e.ID = experiment.EventID(uuid.New())
 			_, err := s.server.Store.Record(s.t.Context(), []experiment.Event{e})
-			s.must(err)
+			testkit.NoError(s.t, err)
 		}, func(s *shop) { s.loadFile(purchase("2", 1000, time.Now())) }, "map[1:[1 700]]"},
 		"a refund is loaded again after a sign-in": {func(s *shop) {
 			s.loadFile(purchase("guest", 1000, time.Time{}), refund("guest"))
-			s.must(s.server.Store.Alias(s.t.Context(), user("guest"), user("1")))
+			testkit.NoError(s.t, s.server.Store.Alias(s.t.Context(), user("guest"), user("1")))
 			s.loadFile(purchase("1", 1000, time.Time{}), refund("1"))
 		}, func(*shop) {}, "map[1:[1 700]]"},
 	} {
@@ -90,7 +91,7 @@ func TestOrders_fromSeveralPathsAtTheStop(t *testing.T) {
 			s := startShop(t)
 			c.before(s)
 			_, err := s.server.Store.MoveExperiment(t.Context(), "e", experiment.StateStopped, 0)
-			s.must(err)
+			testkit.NoError(s.t, err)
 			c.after(s)
 			if got := s.sumOrders("e"); got != c.want {
 				t.Errorf("got the orders and sales %s at the stop, want %s", got, c.want)
@@ -105,5 +106,5 @@ func (s *shop) loadFile(events ...experiment.Event) {
 		_, err := store()
 		return err
 	}
-	s.must(s.server.Store.Feeding().StoreFileEvents(s.t.Context(), pgstore.EventFile{IDs: experiment.IDsFromContent}, events, store))
+	testkit.NoError(s.t, s.server.Store.Feeding().StoreFileEvents(s.t.Context(), pgstore.EventFile{IDs: experiment.IDsFromContent}, events, store))
 }

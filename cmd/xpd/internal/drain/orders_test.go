@@ -27,6 +27,7 @@ import (
 	"github.com/xpd-platform/xpd/feed/source"
 	"github.com/xpd-platform/xpd/internal/pgtest"
 	"github.com/xpd-platform/xpd/internal/poll"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/report"
 	"github.com/xpd-platform/xpd/report/content"
 )
@@ -54,7 +55,7 @@ func startShop(t *testing.T) *shop {
 	s.change(ordersTableSQL)
 	ctx, store := t.Context(), s.server.Store
 	_, err := store.CreateLayer(ctx, experiment.Layer{Key: "l", UnitType: "user"})
-	s.must(err)
+	testkit.NoError(s.t, err)
 	definition, exposures := experiment.Definition{Key: "e", Layer: "l"}, experiment.AssignmentImport{Experiment: "e", UnitType: "user", Exposed: true}
 	for i := range buyers {
 		id := fmt.Sprint(i + 1)
@@ -62,11 +63,11 @@ func startShop(t *testing.T) *shop {
 		exposures.Rows = append(exposures.Rows, experiment.ImportedAssignment{Unit: user(id), Treatment: id, At: time.Now().Add(-2 * time.Hour)})
 	}
 	_, err = store.CreateExperiment(ctx, definition)
-	s.must(err)
+	testkit.NoError(s.t, err)
 	_, err = store.MoveExperiment(ctx, "e", experiment.StateRunning, 0)
-	s.must(err)
+	testkit.NoError(s.t, err)
 	_, err = store.ImportAssignments(ctx, exposures)
-	s.must(err)
+	testkit.NoError(s.t, err)
 	return s
 }
 
@@ -75,13 +76,13 @@ func user(id string) experiment.Unit { return experiment.Unit{Type: "user", ID: 
 func (s *shop) change(sql string) {
 	s.t.Helper()
 	_, err := s.conn.Exec(s.t.Context(), sql)
-	s.must(err)
+	testkit.NoError(s.t, err)
 }
 
 // readExample returns the first code block in a language from a page of the manual.
 func (s *shop) readExample(page, language string) string {
 	text, err := os.ReadFile("../../../../docs/" + page)
-	s.must(err)
+	testkit.NoError(s.t, err)
 	_, block, _ := strings.Cut(string(text), "```"+language+"\n")
 	block, _, _ = strings.Cut(block, "```")
 	return block
@@ -104,9 +105,9 @@ func (shopSource) Close() {}
 
 func (s *shop) createFeed() {
 	definition, err := feed.Parse(strings.NewReplacer("customer_id", "user_id", "every 1m", "manual").Replace(s.readExample("data/feed-postgresql.md", "yaml")))
-	s.must(err)
+	testkit.NoError(s.t, err)
 	s.feeds = loader.Store{DB: pgtest.DB{Pool: s.pool}, Now: time.Now}
-	s.must(s.feeds.Apply(s.t.Context(), definition))
+	testkit.NoError(s.t, s.feeds.Apply(s.t.Context(), definition))
 	runner := loader.New(loader.Options{
 		Store: s.feeds, Rows: s.server.Store.Feeding(), Here: func() bool { return true }, Tick: 10 * time.Millisecond,
 		Open: func(source.Options) (loader.Source, error) {
@@ -125,8 +126,8 @@ func (s *shop) runFeed(reload client.FeedRange) (f client.Feed) {
 	if s.feeds.Now == nil {
 		return f
 	}
-	s.must(s.feeds.Run(s.t.Context(), "orders", reload))
-	s.must(poll.Until(s.t.Context(), 10*time.Millisecond, func(ctx context.Context) (_ bool, err error) {
+	testkit.NoError(s.t, s.feeds.Run(s.t.Context(), "orders", reload))
+	testkit.NoError(s.t, poll.Until(s.t.Context(), 10*time.Millisecond, func(ctx context.Context) (_ bool, err error) {
 		f, err = s.feeds.Get(ctx, "orders")
 		return f.Answered >= f.Asked, err
 	}))
@@ -139,13 +140,13 @@ func (s *shop) runFeed(reload client.FeedRange) (f client.Feed) {
 // storeSomeRows stores some queued rows out of order and keeps them queued, as interrupted rounds of the worker can.
 func (s *shop) storeSomeRows(random *rand.Rand) {
 	_, err := s.worker.queue.open(s.t.Context())
-	s.must(err)
+	testkit.NoError(s.t, err)
 	batch, err := s.worker.queue.read(s.t.Context(), snapshot{}, row{})
-	s.must(err)
+	testkit.NoError(s.t, err)
 	s.worker.queue.close(s.t.Context())
 	random.Shuffle(len(batch), func(i, j int) { batch[i], batch[j] = batch[j], batch[i] })
 	for rows := range slices.Chunk(batch[:random.IntN(len(batch)+1)], 1+random.IntN(3)) {
-		s.must(s.worker.storeRows(s.t.Context(), rows))
+		testkit.NoError(s.t, s.worker.storeRows(s.t.Context(), rows))
 	}
 }
 
@@ -155,7 +156,7 @@ func (s *shop) sumOrders(experimentKey string) string {
 	series, err := s.reporter.Series(s.t.Context(), content.SeriesQuery{
 		Experiment: experimentKey, From: time.Now().AddDate(0, 0, -3).Format(time.DateOnly), Settings: report.Settings{Afresh: true},
 	})
-	s.must(err)
+	testkit.NoError(s.t, err)
 	sums := map[string][2]int64{}
 	for _, p := range series.Points {
 		for _, m := range p.Money {
@@ -172,7 +173,7 @@ func (s *shop) expectTable() {
 	s.t.Helper()
 	for key, group := range map[string]string{"e": "coalesce(erased_buyer, user_id)", "": "''"} {
 		var want string
-		s.must(s.conn.QueryRow(s.t.Context(), `SELECT concat('map[', string_agg(sums, ' ' ORDER BY sums), ']') FROM (
+		testkit.NoError(s.t, s.conn.QueryRow(s.t.Context(), `SELECT concat('map[', string_agg(sums, ' ' ORDER BY sums), ']') FROM (
 			SELECT format('%s:[%s %s]', buyer, count(*), (sum(total) * 100)::bigint) FROM (SELECT *, `+group+` AS buyer FROM orders) o
 			WHERE status <> 'cancelled' AND total > 0 AND created_at > now() - interval '1 day' GROUP BY buyer) q (sums)`).Scan(&want))
 		if got := s.sumOrders(key); got != want {
@@ -240,7 +241,7 @@ func TestOrders_resultsEqualTheTable(t *testing.T) {
 					s.change("UPDATE orders SET user_id = 4, erased_buyer = 4, total = 5, status = 'paid', updated_at = now() WHERE user_id = 4 OR id % 3 = 0")
 					s.syncAndExpectTable()
 					_, err := s.server.Store.ForgetUnit(t.Context(), user("4"))
-					s.must(err)
+					testkit.NoError(s.t, err)
 					users--
 				}
 			}
@@ -264,11 +265,11 @@ func TestTrackOrder_unusualRows(t *testing.T) {
 
 	// The application has sent the first order and a refund through the API.
 	sent := experiment.Event{ID: experiment.EventID(uuid.New()), Unit: user("1"), Type: "purchase", Order: "1", ItemsTotal: new(int64(10000)), Currency: "EUR"}
-	s.must(s.conn.QueryRow(t.Context(), "SELECT created_at + interval '1 ms' FROM orders").Scan(&sent.OccurredAt))
+	testkit.NoError(s.t, s.conn.QueryRow(t.Context(), "SELECT created_at + interval '1 ms' FROM orders").Scan(&sent.OccurredAt))
 	refund := sent
 	refund.ID, refund.ItemsTotal = experiment.EventID(uuid.New()), new(int64(-500))
 	_, err := s.server.Store.Record(t.Context(), []experiment.Event{sent, refund})
-	s.must(err)
+	testkit.NoError(s.t, err)
 	s.change("UPDATE orders SET user_id = 2, total = 90")
 	s.drain()
 	if got := s.sumOrders("e"); got != "map[2:[1 8500]]" {
@@ -299,9 +300,9 @@ func TestTrackOrder_latePurchaseDoesNotUndoACancellation(t *testing.T) {
 	s.change("UPDATE orders SET status = 'cancelled'")
 	s.drain()
 	late := experiment.Event{ID: experiment.EventID(uuid.New()), Unit: user("1"), Type: "purchase", Order: "1", ItemsTotal: new(int64(10000)), Currency: "EUR"}
-	s.must(s.conn.QueryRow(t.Context(), "SELECT created_at + interval '20 ms' FROM orders").Scan(&late.OccurredAt))
+	testkit.NoError(s.t, s.conn.QueryRow(t.Context(), "SELECT created_at + interval '20 ms' FROM orders").Scan(&late.OccurredAt))
 	_, err := s.server.Store.Record(t.Context(), []experiment.Event{late})
-	s.must(err)
+	testkit.NoError(s.t, err)
 	s.expectTable()
 }
 
@@ -320,7 +321,7 @@ func TestTrackOrder_sendsOrdersAgain(t *testing.T) {
 // readResendStatement returns the manual's statement that sends all orders again.
 func (s *shop) readResendStatement() string {
 	text, err := os.ReadFile("../../../../docs/sdks/sql.md")
-	s.must(err)
+	testkit.NoError(s.t, err)
 	return regexp.MustCompile(`SELECT count\(xpd.track_order\('user', NULL,[^;]+`).FindString(string(text))
 }
 
@@ -336,12 +337,12 @@ func TestTrackOrder_sendingAgainKeepsConcurrentChanges(t *testing.T) {
 		_, err := sender.Exec(t.Context(), statement)
 		done <- err
 	}()
-	s.must(poll.Until(t.Context(), 10*time.Millisecond, func(ctx context.Context) (isWaiting bool, err error) {
+	testkit.NoError(s.t, poll.Until(t.Context(), 10*time.Millisecond, func(ctx context.Context) (isWaiting bool, err error) {
 		err = s.conn.QueryRow(ctx, "SELECT pg_blocking_pids($1) <> '{}'", pid).Scan(&isWaiting)
 		return isWaiting || len(done) > 0, err
 	}))
 	s.change("COMMIT")
-	s.must(<-done)
+	testkit.NoError(s.t, <-done)
 	s.syncAndExpectTable()
 }
 
@@ -364,13 +365,13 @@ func TestOrders_feedDoesNotUndoALaterDeletion(t *testing.T) {
 	s.createTrigger()
 	read := experiment.Event{ID: experiment.EventID(uuid.New()), Unit: user("1"), Type: "purchase", Order: "1", ItemsTotal: new(int64(10000)), Currency: "EUR"}
 	file := pgstore.EventFile{IDs: experiment.IDsFromContent, IsQuery: true, ReadAt: time.Now()}
-	s.must(s.conn.QueryRow(t.Context(), "DELETE FROM orders RETURNING created_at").Scan(&read.OccurredAt))
+	testkit.NoError(s.t, s.conn.QueryRow(t.Context(), "DELETE FROM orders RETURNING created_at").Scan(&read.OccurredAt))
 	s.drain()
 	store := func(_ context.Context, _ pgx.Tx, store func() (experiment.ImportResult, error)) error {
 		_, err := store()
 		return err
 	}
-	s.must(s.server.Store.Feeding().StoreFileEvents(t.Context(), file, []experiment.Event{read}, store))
+	testkit.NoError(s.t, s.server.Store.Feeding().StoreFileEvents(t.Context(), file, []experiment.Event{read}, store))
 	s.expectTable()
 }
 

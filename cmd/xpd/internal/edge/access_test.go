@@ -17,6 +17,7 @@ import (
 	"github.com/xpd-platform/xpd/cmd/xpd/internal/edge"
 	"github.com/xpd-platform/xpd/internal/access"
 	"github.com/xpd-platform/xpd/internal/certs"
+	"github.com/xpd-platform/xpd/internal/testkit"
 )
 
 const (
@@ -29,8 +30,8 @@ const (
 // signUser returns a signed user token of the application.
 func (c *cluster) signUser(id string) string {
 	c.tb.Helper()
-	key := must(access.SigningKey(secret, must(access.ReadFile(c.tokenFile))(c.tb)[0]))(c.tb)
-	return must(client.SignUnit(key, time.Now().Add(time.Hour), client.Unit{Type: "user", ID: id}))(c.tb)
+	key := testkit.Must(access.SigningKey(secret, testkit.Must(access.ReadFile(c.tokenFile))(c.tb)[0]))(c.tb)
+	return testkit.Must(client.SignUnit(key, time.Now().Add(time.Hour), client.Unit{Type: "user", ID: id}))(c.tb)
 }
 
 // A browser gets the rights of its own token, and never those of the edge's token.
@@ -54,16 +55,16 @@ func TestEdge_forwardsBrowsersWithTheirOwnTokens(t *testing.T) {
 	e.want(200, "", "OPTIONS /v1/events", "", origin, "Access-Control-Request-Method: POST")
 	e.want(413, "too-large", "POST /v1/events", strings.Repeat(" ", 2<<20), origin)
 	e.want(200, `"accepted":1`, "POST /v1/events?token="+c.pageToken, viewEvent, origin, "Content-Type: text/plain")
-	if history := must(c.admin.UnitHistory(t.Context(), client.Unit{Type: "user", ID: "ann"}))(t); len(history.PageEvents) != 1 {
+	if history := testkit.Must(c.admin.UnitHistory(t.Context(), client.Unit{Type: "user", ID: "ann"}))(t); len(history.PageEvents) != 1 {
 		t.Errorf("the history is %+v, want an event that is marked as sent by a browser", history)
 	}
 	e.want(404, "an edge does not serve", "GET /v1/experiments", "")
 	e.want(200, `xpd_edge_forwarded_requests_total{reason="not_local"} 2`, "GET /metrics", "")
 
-	stream, err := e.http.Do(must(http.NewRequestWithContext(t.Context(), http.MethodGet, e.url+"/ofrep/v1/changes?token="+ann, nil))(t))
-	check(t, err)
+	stream, err := e.http.Do(testkit.Must(http.NewRequestWithContext(t.Context(), http.MethodGet, e.url+"/ofrep/v1/changes?token="+ann, nil))(t))
+	testkit.NoError(t, err)
 	defer stream.Body.Close()
-	for lines := bufio.NewReader(stream.Body); !strings.Contains(must(lines.ReadString('\n'))(t), "refetchEvaluation"); {
+	for lines := bufio.NewReader(stream.Body); !strings.Contains(testkit.Must(lines.ReadString('\n'))(t), "refetchEvaluation"); {
 		continue
 	}
 
@@ -104,8 +105,8 @@ func TestEdge_withTokens(t *testing.T) {
 	health.want(200, "online", "GET /online", "")
 	health.want(404, "does not serve", postTreatments, annRequest, bearer(assign))
 
-	must(access.Revoke(t.Context(), o.TokenFile, "web"))(t)
-	waitFor(t, "the revoked token is refused", func() bool { return e.send(postTreatments, annRequest, bearer(assign)).Status != 200 })
+	testkit.Must(access.Revoke(t.Context(), o.TokenFile, "web"))(t)
+	testkit.Await(t, "the revoked token is refused", func() bool { return e.send(postTreatments, annRequest, bearer(assign)).Status != 200 })
 }
 
 // If the cluster checks no tokens, forwarding would let anyone past the edge's token file.
@@ -124,7 +125,7 @@ func TestRun_refusesBadAddresses(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, false)
 	file := filepath.Join(t.TempDir(), "file")
-	check(t, os.WriteFile(file, nil, 0o600))
+	testkit.NoError(t, os.WriteFile(file, nil, 0o600))
 	for address, want := range map[string]string{
 		"0.0.0.0:0":    "pass it with --tokens",
 		":0":           "pass it with --tokens",
@@ -144,9 +145,9 @@ func TestEdge_unixSocket(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, false)
 	path := filepath.Join(t.TempDir(), "edge.sock")
-	stale := must(net.ListenUnix("unix", &net.UnixAddr{Name: path}))(t)
+	stale := testkit.Must(net.ListenUnix("unix", &net.UnixAddr{Name: path}))(t)
 	stale.SetUnlinkOnClose(false) // as after kill -9
-	check(t, stale.Close())
+	testkit.NoError(t, stale.Close())
 	o := c.edgeOptions()
 	o.Listen = append(o.Listen, "unix:"+path)
 	e := startEdge(t, o)
@@ -156,7 +157,7 @@ func TestEdge_unixSocket(t *testing.T) {
 		return new(net.Dialer).DialContext(ctx, "unix", path)
 	}}
 	socket.want(200, `"assigned"`, postTreatments, annRequest)
-	if mode := must(os.Stat(path))(t).Mode().Perm(); mode != 0o660 {
+	if mode := testkit.Must(os.Stat(path))(t).Mode().Perm(); mode != 0o660 {
 		t.Errorf("the socket has the mode %v, want 0660", mode)
 	}
 	if err := edge.Run(t.Context(), o); err == nil || !strings.Contains(err.Error(), "already in use") {
@@ -176,14 +177,14 @@ func TestEdge_reloadsCertificate(t *testing.T) {
 	// issue writes a certificate from a new CA, and returns a client that trusts only that CA.
 	issue := func() *http.Client {
 		caCert, caKey, err := certs.NewCA("test", time.Hour)
-		check(t, err)
-		cert, key, err := must(certs.ParseCA(caCert, caKey))(t).Issue(certs.Request{Node: "edge", Hosts: []string{"127.0.0.1"}, Life: time.Hour})
-		check(t, err)
+		testkit.NoError(t, err)
+		cert, key, err := testkit.Must(certs.ParseCA(caCert, caKey))(t).Issue(certs.Request{Node: "edge", Hosts: []string{"127.0.0.1"}, Life: time.Hour})
+		testkit.NoError(t, err)
 		caFile := filepath.Join(dir, "ca.crt")
 		for file, text := range map[string][]byte{caFile: caCert, o.TLSCert: cert, o.TLSKey: key} {
-			check(t, os.WriteFile(file, text, 0o600))
+			testkit.NoError(t, os.WriteFile(file, text, 0o600))
 		}
-		return &http.Client{Transport: &http.Transport{TLSClientConfig: must(certs.LoadCA(caFile))(t), DisableKeepAlives: true}}
+		return &http.Client{Transport: &http.Transport{TLSClientConfig: testkit.Must(certs.LoadCA(caFile))(t), DisableKeepAlives: true}}
 	}
 	first := issue()
 	e := launchEdge(t, o)
@@ -191,7 +192,7 @@ func TestEdge_reloadsCertificate(t *testing.T) {
 	secure.waitForStatus("/readyz", 200)
 	secure.want(200, `"assigned"`, postTreatments, annRequest)
 	second := issue()
-	waitFor(t, "the edge presents the new certificate", func() bool {
+	testkit.Await(t, "the edge presents the new certificate", func() bool {
 		resp, err := second.Get(secure.url + "/healthz")
 		if err == nil {
 			_, _ = io.Copy(io.Discard, resp.Body)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/internal/testkit"
 )
 
 // exposureAt returns the body of a request that exposes a user to the experiment "button".
@@ -17,7 +18,7 @@ func exposureAt(user string, at time.Time) string {
 // storedExposure returns the time of the user's exposure, or zero.
 func (c *cluster) storedExposure(user string) time.Time {
 	c.tb.Helper()
-	history := must(c.admin.UnitHistory(c.tb.Context(), client.Unit{Type: "user", ID: user}))(c.tb)
+	history := testkit.Must(c.admin.UnitHistory(c.tb.Context(), client.Unit{Type: "user", ID: user}))(c.tb)
 	if len(history.Assignments) == 0 || history.Assignments[0].ExposedAt == nil {
 		return time.Time{}
 	}
@@ -26,7 +27,7 @@ func (c *cluster) storedExposure(user string) time.Time {
 
 func (c caller) waitUntilExposuresAreSent() {
 	c.tb.Helper()
-	waitFor(c.tb, "the edge has sent its exposures", func() bool { return strings.Contains(c.send("GET /status", "").Body, `"spooled_exposures":0`) })
+	testkit.Await(c.tb, "the edge has sent its exposures", func() bool { return strings.Contains(c.send("GET /status", "").Body, `"spooled_exposures":0`) })
 }
 
 // One edge is cut off and keeps its assignments, while the exposures reach the cluster through another edge and from a browser.
@@ -48,7 +49,7 @@ func TestEdge_exposuresOvertakeAssignments(t *testing.T) {
 	fast.want(200, "xpd_edge_spool_dropped_total 0", "GET /metrics", "")
 
 	c.cut.Store(false)
-	waitFor(t, "the assignments are stored", func() bool { return c.count("assignment") == 2 })
+	testkit.Await(t, "the assignments are stored", func() bool { return c.count("assignment") == 2 })
 	if ann, bob := c.storedExposure("ann"), c.storedExposure("bob"); !ann.Equal(seen) || !bob.After(seen) {
 		t.Errorf("the exposures are at %s and %s, want %s and the later arrival of the browser's request", ann, bob, seen)
 	}
@@ -78,27 +79,27 @@ func TestEdge_exposesAgainAfterErasure(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, false)
 	e, node := startEdge(t, c.edgeOptions()), newCaller(t, c.url)
-	app, direct := must(client.New([]string{e.url}, nil))(t), must(client.New([]string{c.url}, nil))(t)
+	app, direct := testkit.Must(client.New([]string{e.url}, nil))(t), testkit.Must(client.New([]string{c.url}, nil))(t)
 	recorder := client.NewRecorder(direct, client.RecorderOptions{})
 	user := func(id string) client.Unit { return client.Unit{Type: "user", ID: id} }
 	for round := 1; round <= 2; round++ {
-		must(app.Treatment(t.Context(), user("client"), "button"))(t)
-		must(app.Expose(t.Context(), user("client"), time.Time{}, "button"))(t)
-		check(t, recorder.Expose(user("recorder"), must(direct.Treatment(t.Context(), user("recorder"), "button"))(t)))
+		testkit.Must(app.Treatment(t.Context(), user("client"), "button"))(t)
+		testkit.Must(app.Expose(t.Context(), user("client"), time.Time{}, "button"))(t)
+		testkit.NoError(t, recorder.Expose(user("recorder"), testkit.Must(direct.Treatment(t.Context(), user("recorder"), "button"))(t)))
 		e.want(200, "SPLIT", "POST /ofrep/v1/evaluate/flags/button", `{"context":{"targetingKey":"edge"}}`)
 		node.want(200, "SPLIT", "POST /ofrep/v1/evaluate/flags/button", `{"context":{"targetingKey":"node"}}`)
-		waitFor(t, "all four users are exposed", func() bool { return c.count("exposure") == 4*round })
+		testkit.Await(t, "all four users are exposed", func() bool { return c.count("exposure") == 4*round })
 
 		for _, id := range []string{"client", "recorder", "edge", "node"} {
 			node.want(200, `"exposures":1`, "DELETE /v1/units/user/"+id, "")
 		}
-		epoch := must(direct.Treatment(t.Context(), user("other"), "button"))(t).ExposureEpoch
-		waitFor(t, "the edge knows of the erasures", func() bool {
-			return must(app.Treatment(t.Context(), user("other"), "button"))(t).ExposureEpoch == epoch
+		epoch := testkit.Must(direct.Treatment(t.Context(), user("other"), "button"))(t).ExposureEpoch
+		testkit.Await(t, "the edge knows of the erasures", func() bool {
+			return testkit.Must(app.Treatment(t.Context(), user("other"), "button"))(t).ExposureEpoch == epoch
 		})
 		e.waitUntilLocal()
 	}
-	check(t, recorder.Close(t.Context()))
+	testkit.NoError(t, recorder.Close(t.Context()))
 
 	e.want(200, "", "POST /v1/aliases", `{"from":{"type":"user","id":"visitor"},"to":{"type":"user","id":"edge"},"merged_at":"2020-01-01T00:00:00Z"}`)
 	e.want(422, "merged_at", "POST /v1/aliases", `{"from":{"type":"user","id":"visitor"},"to":{"type":"user","id":"edge"},"merged_at":"yesterday"}`)
@@ -115,11 +116,11 @@ func TestEdge_ignoresExposureToEndedRun(t *testing.T) {
 	o.Lease = time.Second
 	e := startEdge(t, o)
 	c.cut.Store(true)
-	waitFor(t, "a new run starts", func() bool {
+	testkit.Await(t, "a new run starts", func() bool {
 		_, err := c.admin.MoveExperiment(t.Context(), "button", client.NewRun, 2)
 		return err == nil
 	})
-	must(c.admin.Treatment(t.Context(), client.Unit{Type: "user", ID: "ann"}, "button"))(t)
+	testkit.Must(c.admin.Treatment(t.Context(), client.Unit{Type: "user", ID: "ann"}, "button"))(t)
 	const exposure = `{"unit":{"type":"user","id":"ann"},"experiments":["button"],"runs":{"button":1}}`
 	e.want(200, `"confirmed"`, postExposures, exposure)
 	c.cut.Store(false)

@@ -26,7 +26,7 @@ import (
 	"github.com/xpd-platform/xpd/cmd/xpd/internal/edge"
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/internal/access"
-	"github.com/xpd-platform/xpd/internal/poll"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
@@ -37,36 +37,12 @@ const (
 
 var secret = pgcluster.Secret(strings.Repeat("s", 32))
 
-func must[T any](v T, err error) func(testing.TB) T {
-	return func(tb testing.TB) T {
-		tb.Helper()
-		check(tb, err)
-		return v
-	}
-}
-
-func check(tb testing.TB, err error) {
-	tb.Helper()
-	if err != nil {
-		tb.Fatal(err)
-	}
-}
-
-func waitFor(tb testing.TB, what string, done func() bool) {
-	tb.Helper()
-	ctx, cancel := context.WithTimeout(tb.Context(), testTimeout)
-	defer cancel()
-	if poll.Until(ctx, 20*time.Millisecond, func(context.Context) (bool, error) { return done(), nil }) != nil {
-		tb.Fatalf("timed out while waiting until %s", what)
-	}
-}
-
 // addToken adds a token to a token file, and returns the token.
 func addToken(tb testing.TB, file, name string, roles ...access.Role) string {
 	tb.Helper()
 	token, hash, err := access.NewToken()
-	check(tb, err)
-	check(tb, access.Add(tb.Context(), file, access.Entry{Name: name, Roles: roles, Hash: hash}))
+	testkit.NoError(tb, err)
+	testkit.NoError(tb, access.Add(tb.Context(), file, access.Entry{Name: name, Roles: roles, Hash: hash}))
 	return token
 }
 
@@ -97,7 +73,7 @@ func newCluster(tb testing.TB, withTokens bool) *cluster {
 		c.edgeToken = addToken(tb, c.tokenFile, "edge", access.RoleAssign, access.RoleIngest)
 		c.pageToken = addToken(tb, c.tokenFile, "page", access.RolePage)
 		adminToken = addToken(tb, c.tokenFile, "admin", access.RoleExperimenter, access.RoleAssign)
-		guard.Tokens, guard.SigningSecret = must(access.Open(c.tokenFile, guard.Logger))(tb), secret
+		guard.Tokens, guard.SigningSecret = testkit.Must(access.Open(c.tokenFile, guard.Logger))(tb), secret
 		var reloading sync.WaitGroup
 		reloading.Go(func() { _ = guard.Tokens.Run(tb.Context()) })
 		tb.Cleanup(reloading.Wait)
@@ -113,7 +89,7 @@ func newCluster(tb testing.TB, withTokens bool) *cluster {
 	}))
 	tb.Cleanup(link.Close)
 	c.url, c.link = node.URL, link.URL
-	c.admin = must(client.NewWith([]string{c.url}, client.Options{Token: adminToken}))(tb)
+	c.admin = testkit.Must(client.NewWith([]string{c.url}, client.Options{Token: adminToken}))(tb)
 	c.start("button", "user", nil)
 	return c
 }
@@ -121,7 +97,7 @@ func newCluster(tb testing.TB, withTokens bool) *cluster {
 // create creates a draft with the treatments blue and green, in a layer of its own.
 func (c *cluster) create(key, unitType string, change func(*client.Definition)) {
 	c.tb.Helper()
-	must(c.admin.CreateLayer(c.tb.Context(), key, unitType))(c.tb)
+	testkit.Must(c.admin.CreateLayer(c.tb.Context(), key, unitType))(c.tb)
 	d := client.Definition{Key: key, Layer: key, Slots: []experiment.SlotRange{{From: 0, To: 10000}}, Treatments: []client.Arm{
 		{Key: "blue", Control: true, Weight: 1, Values: map[string]experiment.Value{key + "_color": experiment.StringValue("blue")}},
 		{Key: "green", Weight: 1, Values: map[string]experiment.Value{key + "_color": experiment.StringValue("green")}},
@@ -129,18 +105,18 @@ func (c *cluster) create(key, unitType string, change func(*client.Definition)) 
 	if change != nil {
 		change(&d)
 	}
-	must(c.admin.CreateExperiment(c.tb.Context(), d))(c.tb)
+	testkit.Must(c.admin.CreateExperiment(c.tb.Context(), d))(c.tb)
 }
 
 func (c *cluster) start(key, unitType string, change func(*client.Definition)) {
 	c.tb.Helper()
 	c.create(key, unitType, change)
-	must(c.admin.MoveExperiment(c.tb.Context(), key, client.Start, 0))(c.tb)
+	testkit.Must(c.admin.MoveExperiment(c.tb.Context(), key, client.Start, 0))(c.tb)
 }
 
 func (c *cluster) count(rows string) (n int) {
 	c.tb.Helper()
-	check(c.tb, c.pool.QueryRow(c.tb.Context(), "SELECT count(*) FROM "+rows).Scan(&n))
+	testkit.NoError(c.tb, c.pool.QueryRow(c.tb.Context(), "SELECT count(*) FROM "+rows).Scan(&n))
 	return n
 }
 
@@ -168,10 +144,10 @@ func (c *cluster) edgeOptions() edge.Options {
 	flags := clientflags.Flags{Server: []string{c.link}}
 	if c.edgeToken != "" {
 		flags.TokenFile = filepath.Join(c.tb.TempDir(), "edge.token")
-		check(c.tb, os.WriteFile(flags.TokenFile, []byte(c.edgeToken), 0o600))
+		testkit.NoError(c.tb, os.WriteFile(flags.TokenFile, []byte(c.edgeToken), 0o600))
 	}
 	return edge.Options{
-		Cluster: must(flags.Open("XPD_TEST_NO_TOKEN", io.Discard))(c.tb), Listen: []string{"127.0.0.1:0"}, Dir: c.tb.TempDir(),
+		Cluster: testkit.Must(flags.Open("XPD_TEST_NO_TOKEN", io.Discard))(c.tb), Listen: []string{"127.0.0.1:0"}, Dir: c.tb.TempDir(),
 		Lease: time.Minute, Timeout: testTimeout, Drain: time.Second, CacheUnits: 1000, MaxSpoolBytes: 1 << 30,
 		Logger: slog.New(slog.DiscardHandler), Registry: prometheus.NewRegistry(),
 	}
@@ -245,7 +221,7 @@ type response struct {
 func (c caller) send(request, body string, headers ...string) response {
 	c.tb.Helper()
 	method, path, _ := strings.Cut(request, " ")
-	r := must(http.NewRequestWithContext(c.tb.Context(), method, c.url+path, strings.NewReader(body)))(c.tb)
+	r := testkit.Must(http.NewRequestWithContext(c.tb.Context(), method, c.url+path, strings.NewReader(body)))(c.tb)
 	r.Header.Set("Content-Type", "application/json")
 	for _, header := range headers {
 		name, value, _ := strings.Cut(header, ": ")
@@ -254,9 +230,9 @@ func (c caller) send(request, body string, headers ...string) response {
 		}
 	}
 	resp, err := c.http.Do(r)
-	check(c.tb, err)
+	testkit.NoError(c.tb, err)
 	defer resp.Body.Close()
-	return response{resp.StatusCode, resp.Header.Get("Content-Type"), string(must(io.ReadAll(resp.Body))(c.tb))}
+	return response{resp.StatusCode, resp.Header.Get("Content-Type"), string(testkit.Must(io.ReadAll(resp.Body))(c.tb))}
 }
 
 // want sends a request, and checks its status and that its body contains text.
@@ -269,12 +245,12 @@ func (c caller) want(status int, text, request, body string, headers ...string) 
 
 func (c caller) waitForStatus(path string, status int) {
 	c.tb.Helper()
-	waitFor(c.tb, path+" returns "+http.StatusText(status), func() bool { return c.send("GET "+path, "").Status == status })
+	testkit.Await(c.tb, path+" returns "+http.StatusText(status), func() bool { return c.send("GET "+path, "").Status == status })
 }
 
 func (c caller) waitUntilLocal() {
 	c.tb.Helper()
-	waitFor(c.tb, "the edge evaluates all layers", func() bool { return strings.Contains(c.send("GET /status", "").Body, `"all_layers_local":true`) })
+	testkit.Await(c.tb, "the edge evaluates all layers", func() bool { return strings.Contains(c.send("GET /status", "").Body, `"all_layers_local":true`) })
 }
 
 func bearer(token string) string { return "Authorization: Bearer " + token }

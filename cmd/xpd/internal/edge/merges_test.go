@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/internal/testkit"
 )
 
 // The response to a merge is still outstanding when another edge has since reached the cluster.
@@ -16,14 +17,14 @@ func TestEdge_delaysResponseToMerge(t *testing.T) {
 	o := c.edgeOptions()
 	o.MergeDelay = time.Hour
 	merging, other := startEdge(t, o), startEdge(t, c.edgeOptions())
-	api := must(client.NewWith([]string{merging.url}, client.Options{}))(t)
+	api := testkit.Must(client.NewWith([]string{merging.url}, client.Options{}))(t)
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	result := make(chan error, 1)
 	go func() {
 		result <- api.Alias(ctx, client.Unit{Type: "user", ID: "phone"}, client.Unit{Type: "user", ID: "ann"})
 	}()
-	waitFor(t, "the merge is stored", func() bool { return c.count("alias") == 2 })
+	testkit.Await(t, "the merge is stored", func() bool { return c.count("alias") == 2 })
 	other.want(200, `"confirmed"`, postExposures, exposureAt("ann", time.Now()))
 	other.waitUntilExposuresAreSent()
 	cancel()

@@ -16,6 +16,7 @@ import (
 	"github.com/xpd-platform/xpd/cmd/internal/clientflags"
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/internal/access"
+	"github.com/xpd-platform/xpd/internal/testkit"
 )
 
 const (
@@ -47,7 +48,7 @@ func TestEdge_cutOffWithinLease(t *testing.T) {
 	e.want(200, `"spooled_assignments":1,"spooled_exposures":1,"spooled_events":1`, "GET /status", "")
 
 	c.cut.Store(false)
-	waitFor(t, "the exposure and the event are stored", func() bool { return c.count("exposure") == 1 && c.count("event") == 1 })
+	testkit.Await(t, "the exposure and the event are stored", func() bool { return c.count("exposure") == 1 && c.count("event") == 1 })
 }
 
 // An offline edge keeps known treatments and accepts events. After a restart during the outage, it serves shipped treatments.
@@ -55,12 +56,12 @@ func TestEdge_offline(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, false)
 	c.start("banner", "user", nil)
-	must(c.admin.StopExperiment(t.Context(), "banner", experiment.Outcome{Ship: "green"}, 0))(t)
+	testkit.Must(c.admin.StopExperiment(t.Context(), "banner", experiment.Outcome{Ship: "green"}, 0))(t)
 	o := c.edgeOptions()
 	o.Lease = time.Second
 	e := startEdge(t, o)
 	var before response
-	waitFor(t, "the unit is enrolled", func() bool {
+	testkit.Await(t, "the unit is enrolled", func() bool {
 		before = e.send(postTreatments, annRequest)
 		return strings.Contains(before.Body, `"assigned"`)
 	})
@@ -80,8 +81,8 @@ func TestEdge_offline(t *testing.T) {
 	e.want(200, `"lease_ended"`, postTreatments, bobRequest)
 	e.want(200, `"accepted":1`, postEvents, newEvent())
 	c.cut.Store(false)
-	waitFor(t, "the exposure and both events are stored", func() bool { return c.count("exposure") == 1 && c.count("event") == 2 })
-	waitFor(t, "new units are enrolled", func() bool { return strings.Contains(e.send(postTreatments, bobRequest).Body, `"assigned"`) })
+	testkit.Await(t, "the exposure and both events are stored", func() bool { return c.count("exposure") == 1 && c.count("event") == 2 })
+	testkit.Await(t, "new units are enrolled", func() bool { return strings.Contains(e.send(postTreatments, bobRequest).Body, `"assigned"`) })
 }
 
 // Without standbys, a cluster still serves lookups, but it can neither enroll units nor renew leases.
@@ -97,9 +98,9 @@ func TestEdge_offlineWhileWritesAreBlocked(t *testing.T) {
 		}
 	}
 	c.readOnly.Store(true)
-	waitFor(t, "new units get their defaults instead of errors", newUnitGets(`"lease_ended"`))
+	testkit.Await(t, "new units get their defaults instead of errors", newUnitGets(`"lease_ended"`))
 	c.readOnly.Store(false)
-	waitFor(t, "new units are enrolled", newUnitGets(`"assigned"`))
+	testkit.Await(t, "new units are enrolled", newUnitGets(`"assigned"`))
 }
 
 func TestEdge_firstStartDuringOutage(t *testing.T) {
@@ -136,8 +137,8 @@ func TestEdge_fullSpool(t *testing.T) {
 	e.want(200, `"assigned"`, postTreatments, annRequest)
 	e.want(200, "xpd_edge_spool_refused_total 3", "GET /metrics", "")
 	c.cut.Store(false)
-	waitFor(t, fmt.Sprint(accepted, " events are stored"), func() bool { return c.count("event") == accepted })
-	waitFor(t, "the edge accepts events again", func() bool { return e.send(postEvents, newEvent()).Status == 200 })
+	testkit.Await(t, fmt.Sprint(accepted, " events are stored"), func() bool { return c.count("event") == accepted })
+	testkit.Await(t, "the edge accepts events again", func() bool { return e.send(postEvents, newEvent()).Status == 200 })
 }
 
 // An edge that cannot write to its disk acknowledges no event.
@@ -148,13 +149,13 @@ func TestEdge_unwritableSpool(t *testing.T) {
 	o.Dir = filepath.Join(o.Dir, "spool")
 	e := startEdge(t, o)
 	c.cut.Store(true)
-	waitFor(t, "a file replaces the directory", func() bool { return os.RemoveAll(o.Dir) == nil && os.WriteFile(o.Dir, nil, 0o600) == nil })
-	waitFor(t, "the edge refuses events", func() bool {
+	testkit.Await(t, "a file replaces the directory", func() bool { return os.RemoveAll(o.Dir) == nil && os.WriteFile(o.Dir, nil, 0o600) == nil })
+	testkit.Await(t, "the edge refuses events", func() bool {
 		return strings.Contains(e.send(postEvents, newEvent()).Body, "could not write to its spool")
 	})
-	check(t, os.Remove(o.Dir))
+	testkit.NoError(t, os.Remove(o.Dir))
 	c.cut.Store(false)
-	waitFor(t, "the edge accepts events again", func() bool { return e.send(postEvents, newEvent()).Status == 200 })
+	testkit.Await(t, "the edge accepts events again", func() bool { return e.send(postEvents, newEvent()).Status == 200 })
 }
 
 // A repeated exposure is skipped only within a run, even if a node assigned the new run before the edge knew of that run.
@@ -165,8 +166,8 @@ func TestEdge_exposesAgainInNewRun(t *testing.T) {
 	for run := 1; run <= 3; run++ {
 		e.want(200, fmt.Sprintf(`"run":%d`, run), postTreatments, annRequest)
 		e.want(200, `"confirmed"`, postExposures, annRequest)
-		waitFor(t, "the exposure is stored", func() bool { return c.count("exposure") == run })
-		must(c.admin.MoveExperiment(t.Context(), "button", client.NewRun, must(c.admin.Experiment(t.Context(), "button"))(t).Version))(t)
+		testkit.Await(t, "the exposure is stored", func() bool { return c.count("exposure") == run })
+		testkit.Must(c.admin.MoveExperiment(t.Context(), "button", client.NewRun, testkit.Must(c.admin.Experiment(t.Context(), "button"))(t).Version))(t)
 	}
 }
 
@@ -175,16 +176,16 @@ func TestEdge_rotatesItsToken(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, true)
 	o, file := c.edgeOptions(), filepath.Join(t.TempDir(), "edge.token")
-	check(t, os.WriteFile(file, []byte(c.edgeToken), 0o600))
-	o.Cluster = must(clientflags.Flags{Server: []string{c.link}, TokenFile: file}.Open("XPD_TEST_NO_TOKEN", io.Discard))(t)
+	testkit.NoError(t, os.WriteFile(file, []byte(c.edgeToken), 0o600))
+	o.Cluster = testkit.Must(clientflags.Flags{Server: []string{c.link}, TokenFile: file}.Open("XPD_TEST_NO_TOKEN", io.Discard))(t)
 	e := startEdge(t, o)
-	must(access.Revoke(t.Context(), c.tokenFile, "edge"))(t)
+	testkit.Must(access.Revoke(t.Context(), c.tokenFile, "edge"))(t)
 	e.waitForStatus("/online", 503)
 	e.want(503, "rejected the edge's own token", "POST /v1/aliases", aliasRequest)
 	e.want(200, `"accepted":1`, postEvents, newEvent())
 
-	check(t, os.WriteFile(file, []byte(addToken(t, c.tokenFile, "edge-2", access.RoleAssign, access.RoleIngest)+"\n"), 0o600))
-	waitFor(t, "the event is stored", func() bool { return c.count("event") == 1 })
+	testkit.NoError(t, os.WriteFile(file, []byte(addToken(t, c.tokenFile, "edge-2", access.RoleAssign, access.RoleIngest)+"\n"), 0o600))
+	testkit.Await(t, "the event is stored", func() bool { return c.count("event") == 1 })
 	e.want(200, "eve", "POST /v1/aliases", aliasRequest)
 }
 
@@ -192,11 +193,11 @@ func TestEdge_logsMissingRole(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, true)
 	c.edgeToken = addToken(t, c.tokenFile, "no-ingest", access.RoleAssign)
-	waitFor(t, "the node knows the token", func() bool {
+	testkit.Await(t, "the node knows the token", func() bool {
 		return newCaller(t, c.url).send(postTreatments, annRequest, bearer(c.edgeToken)).Status == 200
 	})
 	e := launchEdge(t, c.edgeOptions())
-	waitFor(t, "the log names the missing role", func() bool { return e.log.contains("requires one of these roles: ingest") })
+	testkit.Await(t, "the log names the missing role", func() bool { return e.log.contains("requires one of these roles: ingest") })
 }
 
 // The commands of the manual's quickstart work, and the manual and the alert rules name exactly the metrics that exist.
@@ -205,15 +206,15 @@ func TestManual(t *testing.T) {
 	c := newCluster(t, false)
 	c.start("checkout_button", "user", nil)
 	e := startEdge(t, c.edgeOptions())
-	manual := string(must(os.ReadFile("../../../../docs/sdks/edge.md"))(t))
+	manual := string(testkit.Must(os.ReadFile("../../../../docs/sdks/edge.md"))(t))
 	for _, curl := range regexp.MustCompile(`curl localhost:8310(\S+) --json '([^']+)'`).FindAllStringSubmatch(manual, -1) {
 		e.want(200, "", "POST "+curl[1], curl[2])
 	}
-	waitFor(t, "the exposure and the purchase are stored", func() bool { return c.count("exposure") == 1 && c.count("event") == 1 })
+	testkit.Await(t, "the exposure and the purchase are stored", func() bool { return c.count("exposure") == 1 && c.count("event") == 1 })
 
 	e.want(200, "", postTreatments, annRequest, "Origin: "+shopOrigin) // creates the series of forwarded requests
 	metrics, names := e.send("GET /metrics", "").Body, regexp.MustCompile(`xpd_edge_\w+`)
-	for _, name := range names.FindAllString(manual+string(must(os.ReadFile("../../../../monitoring/edge-alerts.yml"))(t)), -1) {
+	for _, name := range names.FindAllString(manual+string(testkit.Must(os.ReadFile("../../../../monitoring/edge-alerts.yml"))(t)), -1) {
 		if !strings.Contains(metrics, "# TYPE "+name+" ") {
 			t.Errorf("the edge has no metric %s", name)
 		}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/testkit"
 )
 
 // An edge and a node give the same response, byte for byte, to valid and to invalid requests.
@@ -23,9 +24,9 @@ func TestEdge_respondsLikeNode(t *testing.T) {
 	c.start("halves", "user", func(d *client.Definition) { d.Eligible = `weight / 2.0 > 1.0 && sizes[0] / 2.0 > 1.0` })
 	c.start("limited", "user", func(d *client.Definition) { d.MaxUnits = 1000 })
 	c.create("draft", "user", nil)
-	must(targets.PutDomain(ctx, experiment.Domain{Key: experiment.EveryoneDomain, Values: map[string]experiment.Value{"page_size": experiment.IntValue(20)}}, 0))(t)
-	check(t, targets.TryTreatment(ctx, "button", client.Unit{Type: "user", ID: "tester"}, "green"))
-	preview := must(targets.Preview(ctx, "draft", "green", 1))(t)
+	testkit.Must(targets.PutDomain(ctx, experiment.Domain{Key: experiment.EveryoneDomain, Values: map[string]experiment.Value{"page_size": experiment.IntValue(20)}}, 0))(t)
+	testkit.NoError(t, targets.TryTreatment(ctx, "button", client.Unit{Type: "user", ID: "tester"}, "green"))
+	preview := testkit.Must(targets.Preview(ctx, "draft", "green", 1))(t)
 	e, node := startEdge(t, c.edgeOptions()), newCaller(t, c.url)
 	e.waitUntilLocal()
 
@@ -103,29 +104,29 @@ func TestEdge_storesWhatItAcknowledges(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, true)
 	e := startEdge(t, c.edgeOptions())
-	ctx, app := t.Context(), must(client.NewWith([]string{e.url}, client.Options{Token: c.appToken, Strict: true}))(t)
+	ctx, app := t.Context(), testkit.Must(client.NewWith([]string{e.url}, client.Options{Token: c.appToken, Strict: true}))(t)
 	visitor, ann := client.Unit{Type: "user", ID: "visitor"}, client.Unit{Type: "user", ID: "ann"}
 
-	treatment := must(app.Treatment(ctx, visitor, "button"))(t)
-	if exposures := must(app.Expose(ctx, visitor, time.Time{}, "button"))(t); exposures[0].Result != experiment.ExposureConfirmed {
+	treatment := testkit.Must(app.Treatment(ctx, visitor, "button"))(t)
+	if exposures := testkit.Must(app.Expose(ctx, visitor, time.Time{}, "button"))(t); exposures[0].Result != experiment.ExposureConfirmed {
 		t.Errorf("Expose() = %+v, want confirmed", exposures)
 	}
-	check(t, app.Alias(ctx, visitor, ann))
+	testkit.NoError(t, app.Alias(ctx, visitor, ann))
 	purchase := client.Event{
 		ID: "7f1c0c3e-0000-4000-8000-000000000001", Unit: ann, Type: "purchase", OccurredAt: time.Now().UTC().Truncate(time.Millisecond),
 		ItemsTotal: new(int64(1999)), Discounts: new(int64(100)), Currency: "EUR", OrderID: "A-17",
 		Properties: map[string]experiment.Value{"weight": experiment.FloatValue(2.5), "gift": experiment.BoolValue(true)},
 	}
 	for range 2 {
-		must(app.Record(ctx, []client.Event{purchase}))(t)
+		testkit.Must(app.Record(ctx, []client.Event{purchase}))(t)
 	}
 	e.want(200, "SPLIT", "POST /ofrep/v1/evaluate/flags/button", `{"context":{"targetingKey":"flag"}}`)
-	waitFor(t, "both exposures and the event are stored", func() bool {
+	testkit.Await(t, "both exposures and the event are stored", func() bool {
 		return c.count("exposure") == 2 && c.count("event") > 0
 	})
 	e.stop()
 
-	history := must(c.admin.UnitHistory(ctx, ann))(t)
+	history := testkit.Must(c.admin.UnitHistory(ctx, ann))(t)
 	if len(history.Assignments) != 1 || history.Assignments[0].Treatment != treatment.Treatment || history.Assignments[0].ExposedAt == nil {
 		t.Errorf("the stored assignments are %+v, want an exposure to %s", history.Assignments, treatment.Treatment)
 	}
@@ -137,7 +138,7 @@ func TestEdge_storesWhatItAcknowledges(t *testing.T) {
 	if diff := cmp.Diff([]client.Event{purchase}, history.Events, cmp.Comparer(func(a, b experiment.Value) bool { return a.Any() == b.Any() })); diff != "" {
 		t.Errorf("the stored events differ (-want +got):\n%s", diff)
 	}
-	if leases := must(c.admin.Leases().List(ctx))(t); len(leases) > 0 {
+	if leases := testkit.Must(c.admin.Leases().List(ctx))(t); len(leases) > 0 {
 		t.Errorf("the stopped edge still has a lease: %+v", leases)
 	}
 }

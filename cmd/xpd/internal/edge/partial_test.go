@@ -12,6 +12,7 @@ import (
 
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/testkit"
 )
 
 func user(id string) client.Unit { return client.Unit{Type: "user", ID: id} }
@@ -24,26 +25,26 @@ func (c *cluster) putFlag(key string, rules ...string) {
 		value, when, _ := strings.Cut(rule, " if ")
 		d.Rules = append(d.Rules, experiment.FlagRule{When: when, Value: experiment.StringValue(value)})
 	}
-	must(c.admin.Flags().Put(c.tb.Context(), d, 0))(c.tb)
+	testkit.Must(c.admin.Flags().Put(c.tb.Context(), d, 0))(c.tb)
 }
 
 func (c *cluster) putSegment(key string, ids ...string) {
 	c.tb.Helper()
-	must(c.admin.Targets().PutSegment(c.tb.Context(), experiment.Segment{Key: key}, 0))(c.tb)
-	must(c.admin.Targets().ListUnits(c.tb.Context(), key, "user", ids))(c.tb)
+	testkit.Must(c.admin.Targets().PutSegment(c.tb.Context(), experiment.Segment{Key: key}, 0))(c.tb)
+	testkit.Must(c.admin.Targets().ListUnits(c.tb.Context(), key, "user", ids))(c.tb)
 }
 
 // waitUntilCurrent waits until the edge knows everything that the cluster has stored so far, and evaluates all layers.
 func (c caller) waitUntilCurrent() {
 	c.tb.Helper()
 	began := time.Now()
-	waitFor(c.tb, "the edge has renewed its lease", func() bool {
+	testkit.Await(c.tb, "the edge has renewed its lease", func() bool {
 		var status struct {
 			Age     float64 `json:"definitions_age_seconds"`
 			IsLocal bool    `json:"all_layers_local"`
 		}
 		waited := time.Since(began)
-		check(c.tb, json.Unmarshal([]byte(c.send("GET /status", "").Body), &status))
+		testkit.NoError(c.tb, json.Unmarshal([]byte(c.send("GET /status", "").Body), &status))
 		return status.IsLocal && status.Age < waited.Seconds()
 	})
 }
@@ -58,7 +59,7 @@ func (c caller) wantResults(id string, want map[string]string) {
 		Values      map[string]string
 		Unavailable []string
 	}
-	check(c.tb, json.Unmarshal([]byte(response.Body), &a))
+	testkit.NoError(c.tb, json.Unmarshal([]byte(response.Body), &a))
 	got := map[string]string{}
 	for _, t := range a.Treatments {
 		got[t.Experiment] = string(t.Reason)
@@ -79,19 +80,19 @@ func TestEdge_returnsPartialResponses(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, false)
 	ctx := t.Context()
-	must(c.admin.StopExperiment(ctx, "button", experiment.Outcome{}, 0))(t)
+	testkit.Must(c.admin.StopExperiment(ctx, "button", experiment.Outcome{}, 0))(t)
 	c.putFlag("banner_color", "rule")
 	c.start("banner", "user", onlyBlue)
 	c.start("limited", "user", func(d *client.Definition) { onlyBlue(d); d.MaxUnits = 1000 })
 	values := map[string]experiment.Value{"limited_color": experiment.StringValue("domain")}
-	must(c.admin.Targets().PutDomain(ctx, experiment.Domain{Key: experiment.EveryoneDomain, Values: values}, 0))(t)
-	check(t, c.admin.Alias(ctx, user("cookie-1"), user("cached")))
-	check(t, c.admin.Alias(ctx, user("cookie-2"), user("uncached")))
+	testkit.Must(c.admin.Targets().PutDomain(ctx, experiment.Domain{Key: experiment.EveryoneDomain, Values: values}, 0))(t)
+	testkit.NoError(t, c.admin.Alias(ctx, user("cookie-1"), user("cached")))
+	testkit.NoError(t, c.admin.Alias(ctx, user("cookie-2"), user("uncached")))
 	o := c.edgeOptions()
 	o.Lease, o.Timeout = time.Hour, 200*time.Millisecond
 	e := startEdge(t, o)
 	e.waitUntilCurrent()
-	waitFor(t, "a node serves the merged user", func() bool {
+	testkit.Await(t, "a node serves the merged user", func() bool {
 		return strings.Count(e.send(postTreatments, `{"unit":{"type":"user","id":"cached"}}`).Body, `"assigned"`) == 2
 	})
 	c.putFlag("unrelated")
@@ -122,7 +123,7 @@ func TestEdge_returnsPartialResponses(t *testing.T) {
 	}
 
 	c.cut.Store(false)
-	waitFor(t, "the new user's assignment is stored", func() bool { return c.count("assignment") == 3 })
+	testkit.Await(t, "the new user's assignment is stored", func() bool { return c.count("assignment") == 3 })
 }
 
 // Small ID lists work during an outage, also for merged IDs and after a restart. A large list matters only if it can change the value.
@@ -130,7 +131,7 @@ func TestEdge_evaluatesSegmentListsDuringOutage(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, false)
 	ctx := t.Context()
-	must(c.admin.StopExperiment(ctx, "button", experiment.Outcome{}, 0))(t)
+	testkit.Must(c.admin.StopExperiment(ctx, "button", experiment.Outcome{}, 0))(t)
 	customers := make([]string, 10_001)
 	for i := range customers {
 		customers[i] = fmt.Sprint("customer-", i)
@@ -140,17 +141,17 @@ func TestEdge_evaluatesSegmentListsDuringOutage(t *testing.T) {
 	c.putFlag("tools", `staff if segment("staff")`)
 	c.putFlag("offer", `customer if segment("customers")`)
 	c.putFlag("released", `on if segment("customers")`, "on")
-	check(t, c.admin.Alias(ctx, user("laptop"), user("ann")))
+	testkit.NoError(t, c.admin.Alias(ctx, user("laptop"), user("ann")))
 	o := c.edgeOptions()
 	o.Lease, o.Timeout = time.Hour, 50*time.Millisecond
 	e := startEdge(t, o)
 	e.waitUntilCurrent()
 	newCaller(t, c.url).want(200, "", "DELETE /v1/units/user/erased", "")
 	e.waitUntilCurrent()
-	check(t, c.admin.Alias(ctx, user("phone"), user("ann")))
-	check(t, c.admin.Alias(ctx, user("tablet"), user("bob")))
+	testkit.NoError(t, c.admin.Alias(ctx, user("phone"), user("ann")))
+	testkit.NoError(t, c.admin.Alias(ctx, user("tablet"), user("bob")))
 	merged := time.Now()
-	waitFor(t, "all nodes must know the merges", func() bool { return time.Since(merged) > 3*time.Second })
+	testkit.Await(t, "all nodes must know the merges", func() bool { return time.Since(merged) > 3*time.Second })
 	e.waitUntilCurrent()
 	c.cut.Store(true)
 

@@ -9,6 +9,7 @@ import (
 
 	"github.com/xpd-platform/xpd/cmd/internal/clientflags"
 	"github.com/xpd-platform/xpd/internal/siteterm"
+	"github.com/xpd-platform/xpd/internal/testkit"
 )
 
 func TestEdge_keepsTheSiteTermAcrossRestarts(t *testing.T) {
@@ -24,12 +25,12 @@ func TestEdge_keepsTheSiteTermAcrossRestarts(t *testing.T) {
 		}))
 		t.Cleanup(site.Close)
 		flags := clientflags.Flags{Server: []string{site.URL}}
-		o.Cluster = must(flags.Open("XPD_TEST_NO_TOKEN", io.Discard))(t)
+		o.Cluster = testkit.Must(flags.Open("XPD_TEST_NO_TOKEN", io.Discard))(t)
 		e := launchEdge(t, o)
 		if got := <-received; got != run.first {
 			t.Fatalf("the first request has the term %q, want %q", got, run.first)
 		}
-		waitFor(t, "the edge sends the term "+run.later, func() bool { return len(received) > 0 && <-received == run.later })
+		testkit.Await(t, "the edge sends the term "+run.later, func() bool { return len(received) > 0 && <-received == run.later })
 		e.stop()
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/testkit"
 )
 
 // The edge that has the purchase is cut off, so the correction reaches the cluster first.
@@ -22,9 +23,9 @@ func TestEdge_correctionOvertakesPurchase(t *testing.T) {
 	slow.want(200, `"accepted":1`, "POST /v1/events", total(30, ""))
 	fast.want(200, `"accepted":1`, "POST /v1/events", total(50, ""))
 	fast.want(200, `"accepted":1`, "POST /v1/events", total(10, `,"created_at":"2026-01-01T00:00:00Z"`)) // An SDK has queued this event.
-	waitFor(t, "the correction is stored", func() bool { return c.count("event") == 2 })
+	testkit.Await(t, "the correction is stored", func() bool { return c.count("event") == 2 })
 	c.cut.Store(false)
-	waitFor(t, "the purchase is stored", func() bool { return c.count("event") == 3 })
+	testkit.Await(t, "the purchase is stored", func() bool { return c.count("event") == 3 })
 	if n := c.count("event a, event b WHERE a.items_total < b.items_total AND a.created_at < b.created_at"); n != 3 {
 		t.Errorf("%d of 3 pairs of totals have their stamps in the order of creation", n)
 	}

@@ -15,15 +15,9 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/xpd-platform/xpd/internal/pgtest"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/pgcluster"
 )
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
 
 func validOptions() Options {
 	return Options{
@@ -52,9 +46,9 @@ func startServer(t *testing.T) server {
 		s.Exec(0, sql)
 	}
 	conn, err := s.connect(t.Context(), pgcluster.Member{})
-	must(t, err)
+	testkit.NoError(t, err)
 	defer conn.Close(t.Context())
-	must(t, conn.QueryRow(t.Context(), "SHOW hba_file").Scan(&s.hbaFile))
+	testkit.NoError(t, conn.QueryRow(t.Context(), "SHOW hba_file").Scan(&s.hbaFile))
 	return s
 }
 
@@ -66,10 +60,10 @@ func TestTranslateAccess(t *testing.T) {
 	t.Parallel()
 	s := startServer(t)
 	conn, err := s.connect(t.Context(), pgcluster.Member{})
-	must(t, err)
+	testkit.NoError(t, err)
 	defer conn.Close(t.Context())
 	m, err := New(validOptions())
-	must(t, err)
+	testkit.NoError(t, err)
 	for _, tt := range []struct{ rules, want, unsupported string }{
 		{"host all all all scram-sha-256", "host all ann 10.0.0.0/8 scram-sha-256\nhost all bob 10.0.0.0/8 scram-sha-256", ""},
 		{"host ann bob 10.1.2.3/16 reject\nhost ann bob 0.0.0.0/0 md5", "host ann bob 10.1.0.0/16 reject\nhost ann bob 10.0.0.0/8 scram-sha-256", ""},
@@ -85,9 +79,9 @@ func TestTranslateAccess(t *testing.T) {
 		{"host /^a bob all reject", "host all bob 10.0.0.0/8 reject", "line 1 (regular expression or quoted keyword)"},
 		{"host all all all md5\nnonsense", "", "line 2 (invalid, so all logins are rejected)"},
 	} {
-		must(t, os.WriteFile(s.hbaFile, []byte(tt.rules+"\n"), 0o600))
+		testkit.NoError(t, os.WriteFile(s.hbaFile, []byte(tt.rules+"\n"), 0o600))
 		c, err := readCatalog(t.Context(), conn, m.networks, "")
-		must(t, err)
+		testkit.NoError(t, err)
 		files := c.access
 		got := []string{strings.TrimSpace(strings.ReplaceAll(files.hba, `"`, "")), strings.Join(files.unsupported, ",")}
 		if diff := cmp.Diff([]string{tt.want, tt.unsupported}, got); diff != "" {
@@ -95,9 +89,9 @@ func TestTranslateAccess(t *testing.T) {
 		}
 	}
 	for method, want := range map[string]bool{"md5": true, "scram-sha-256": false} {
-		must(t, os.WriteFile(s.hbaFile, []byte("host all all all "+method+"\n"), 0o600))
+		testkit.NoError(t, os.WriteFile(s.hbaFile, []byte("host all all all "+method+"\n"), 0o600))
 		c, err := readCatalog(t.Context(), conn, m.networks, "")
-		must(t, err)
+		testkit.NoError(t, err)
 		if findings := fmt.Sprint(c.diagnose()); strings.Contains(findings, "MD5 hashes: old") != want {
 			t.Errorf("with the method %s, the findings are %s", method, findings)
 		}
@@ -116,7 +110,7 @@ func TestCatalogWatcher_rejectsLoginsWhenRulesAreOutdated(t *testing.T) {
 	o := validOptions()
 	o.Connect = func(context.Context, pgcluster.Member) (*pgx.Conn, error) { return nil, errors.New("unreachable") }
 	m, err := New(o)
-	must(t, err)
+	testkit.NoError(t, err)
 	w, start := m.catalogs[0], time.Now()
 	w.catalog = &catalog{access: &accessFiles{hba: "earlier rules"}}
 	w.followRoute(route{action: actionServe, target: target{o.Self, 1}})

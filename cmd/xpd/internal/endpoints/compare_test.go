@@ -12,6 +12,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/xpd-platform/xpd/failover/wire"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
@@ -80,9 +81,9 @@ func TestEndpoints_matchDirectSessions(t *testing.T) {
 	} {
 		t.Run(change.name, func(t *testing.T) {
 			admin, err := s.connectTo(t.Context(), change.database)
-			must(t, err)
+			testkit.NoError(t, err)
 			execSQL(t, admin, strings.Split(change.sql, "; ")...)
-			must(t, admin.Close(t.Context()))
+			testkit.NoError(t, admin.Close(t.Context()))
 			before := previous
 			eventually(t, func() error {
 				if previous = n.describeSession(t.Context(), direct); previous == before {
@@ -91,7 +92,7 @@ func TestEndpoints_matchDirectSessions(t *testing.T) {
 				return nil
 			})
 			// A pooled client that logs in before the pools notice a refusal would wait for a server connection.
-			must(t, n.ChangePools(t.Context(), wire.PoolRequest{Action: wire.PoolRefresh}))
+			testkit.NoError(t, n.ChangePools(t.Context(), wire.PoolRequest{Action: wire.PoolRefresh}))
 			eventually(t, func() error {
 				for _, kind := range pgcluster.EndpointKinds() {
 					if got := n.describeSession(t.Context(), kind); got != previous {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/xpd-platform/xpd/failover/wire"
 	"github.com/xpd-platform/xpd/internal/finding"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
@@ -66,7 +67,7 @@ func TestDiagnose(t *testing.T) {
 func TestManager_enforcesRulesByClientAddress(t *testing.T) {
 	t.Parallel()
 	s := startServer(t)
-	must(t, os.WriteFile(s.hbaFile, []byte(`local all all trust
+	testkit.NoError(t, os.WriteFile(s.hbaFile, []byte(`local all all trust
 host all bob 127.0.0.1/32 reject
 host all all 127.0.0.1/32 trust
 host all +staff 127.0.0.3/32 reject
@@ -87,11 +88,11 @@ host ann all 127.0.0.0/24 scram-sha-256
 		{"127.0.0.2", "user=bob password=p dbname=ann", "pg_hba.conf rejects"},
 	} {
 		conf, err := pgx.ParseConfig(fmt.Sprintf("host=127.0.0.1 port=%d sslmode=disable %s", number, tt.login))
-		must(t, err)
+		testkit.NoError(t, err)
 		conf.DialFunc = (&net.Dialer{LocalAddr: &net.TCPAddr{IP: net.ParseIP(tt.from)}}).DialContext
 		conn, err := pgx.ConnectConfig(ctx, conf)
 		if err == nil {
-			must(t, conn.Close(ctx))
+			testkit.NoError(t, conn.Close(ctx))
 		}
 		if !strings.Contains(fmt.Sprint(err), tt.want) {
 			t.Errorf("%s from %s: got %v, want %s", tt.login, tt.from, err, tt.want)
@@ -110,7 +111,7 @@ func TestPort_backsOffInACrashLoop(t *testing.T) {
 	var previous time.Duration
 	for crash := range 3 {
 		p.retryAt = time.Time{}
-		must(t, p.serveTarget(ctx, r))
+		testkit.NoError(t, p.serveTarget(ctx, r))
 		now := time.Now()
 		if crash == 2 {
 			now = now.Add(stableAfter)

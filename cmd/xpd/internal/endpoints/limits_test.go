@@ -12,6 +12,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/xpd-platform/xpd/failover/wire"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
@@ -107,8 +108,8 @@ func TestLimits(t *testing.T) {
 	})
 	t.Run("ignored parameter", func(t *testing.T) {
 		conn, err := n.login(t.Context(), primary, "bob", "ann", "options='-c geqo=off'")
-		must(t, err)
-		must(t, conn.Close(t.Context()))
+		testkit.NoError(t, err)
+		testkit.NoError(t, conn.Close(t.Context()))
 		if _, err := n.login(t.Context(), primary, "bob", "ann", "geqo=off"); !strings.Contains(describeError(err), "unsupported startup parameter") {
 			t.Errorf("got %v", err)
 		}
@@ -142,10 +143,10 @@ func (n *node) checkPoolSize(t *testing.T, role string, size int) {
 	})
 	for _, conn := range running {
 		execSQL(t, conn, "COMMIT")
-		must(t, conn.Close(t.Context()))
+		testkit.NoError(t, conn.Close(t.Context()))
 	}
 	wg.Wait()
-	must(t, errors.Join(err, extra.Close(t.Context())))
+	testkit.NoError(t, errors.Join(err, extra.Close(t.Context())))
 }
 
 func (n *node) awaitPool(t *testing.T, matches func(wire.EndpointPool) bool) {

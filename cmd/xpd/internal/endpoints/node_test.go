@@ -20,6 +20,7 @@ import (
 	"github.com/xpd-platform/xpd/internal/pgtemp"
 	"github.com/xpd-platform/xpd/internal/pgtest"
 	"github.com/xpd-platform/xpd/internal/poll"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
@@ -45,8 +46,8 @@ type node struct {
 func startNode(t *testing.T, s server, configure func(*Options)) *node {
 	t.Helper()
 	dir, err := pgtemp.NewDir()
-	must(t, err)
-	t.Cleanup(func() { must(t, dir.Remove()) })
+	testkit.NoError(t, err)
+	t.Cleanup(func() { testkit.NoError(t, dir.Remove()) })
 	n, o := &node{server: s}, validOptions()
 	o.Allow, o.Dir, o.Program, o.Connect = nil, dir.Path+"/pooler", os.Getenv("XPD_PGBOUNCER"), s.connect
 	o.ConnectDatabase = func(ctx context.Context, _ pgcluster.Member, database string, _ int) (*pgx.Conn, error) {
@@ -55,10 +56,10 @@ func startNode(t *testing.T, s server, configure func(*Options)) *node {
 	o.Observe = func() (Observation, <-chan struct{}) { return n.observe(), nil }
 	o.Logger = slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelWarn}))
 	o.User, err = pgtest.Credential()
-	must(t, err)
+	testkit.NoError(t, err)
 	configure(&o)
 	n.Manager, err = New(o)
-	must(t, err)
+	testkit.NoError(t, err)
 	for i, number := range pgtest.FreePorts(t, len(n.ports)) {
 		n.ports[i] = newPort(n.Manager, n.ports[i].kind, number, n.ports[i].catalog)
 	}
@@ -121,7 +122,7 @@ func (n *node) login(ctx context.Context, kind pgcluster.EndpointKind, role, dat
 func (n *node) open(t *testing.T, kind pgcluster.EndpointKind, role, database string, statements ...string) *pgx.Conn {
 	t.Helper()
 	conn, err := n.login(t.Context(), kind, role, database)
-	must(t, err)
+	testkit.NoError(t, err)
 	t.Cleanup(func() { conn.Close(context.WithoutCancel(t.Context())) })
 	execSQL(t, conn, statements...)
 	return conn

@@ -12,6 +12,7 @@ import (
 
 	"github.com/xpd-platform/xpd/failover"
 	"github.com/xpd-platform/xpd/failover/wire"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
@@ -19,14 +20,14 @@ func (n *node) changePools(t *testing.T, action wire.PoolAction, databases ...st
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
-	must(t, n.ChangePools(ctx, wire.PoolRequest{Action: action, Databases: databases, Seconds: 600}))
+	testkit.NoError(t, n.ChangePools(ctx, wire.PoolRequest{Action: action, Databases: databases, Seconds: 600}))
 }
 
 // observeInstead changes the cluster that the node observes, and waits until the ports have reacted.
 func (n *node) observeInstead(t *testing.T, edit func(*Observation)) {
 	t.Helper()
 	n.edit.Store(&edit)
-	must(t, n.awaitPorts(t.Context()))
+	testkit.NoError(t, n.awaitPorts(t.Context()))
 	n.changePools(t, wire.PoolRefresh)
 }
 
@@ -41,7 +42,7 @@ func execInBackground(ctx context.Context, conn *pgx.Conn, sql string) <-chan er
 
 func queryText(t *testing.T, conn *pgx.Conn, sql string) (text string) {
 	t.Helper()
-	must(t, conn.QueryRow(t.Context(), sql, pgx.QueryExecModeSimpleProtocol).Scan(&text))
+	testkit.NoError(t, conn.QueryRow(t.Context(), sql, pgx.QueryExecModeSimpleProtocol).Scan(&text))
 	return text
 }
 
@@ -51,8 +52,8 @@ func TestPools(t *testing.T) {
 	n := startNode(t, startServer(t), func(*Options) {})
 	t.Run("pause", n.testPause)
 	t.Run("pause ends by itself", func(t *testing.T) {
-		must(t, n.ChangePools(t.Context(), wire.PoolRequest{Action: wire.PoolPause, Databases: []string{"ann", "template0"}, Seconds: 1}))
-		must(t, n.tryQuery(t.Context(), pooled, "ann"))
+		testkit.NoError(t, n.ChangePools(t.Context(), wire.PoolRequest{Action: wire.PoolPause, Databases: []string{"ann", "template0"}, Seconds: 1}))
+		testkit.NoError(t, n.tryQuery(t.Context(), pooled, "ann"))
 	})
 	t.Run("unknown database", func(t *testing.T) {
 		for _, name := range []string{"typo", "", "pgbouncer", "a\nb"} {
@@ -91,7 +92,7 @@ func (n *node) testPause(t *testing.T) {
 	})
 	n.awaitFinding(t, codePoolsPaused, "ann")
 	n.changePools(t, wire.PoolResume)
-	must(t, <-result)
+	testkit.NoError(t, <-result)
 }
 
 // testRebalancing uses a second server as the standby n3.
@@ -134,12 +135,12 @@ func (n *node) testCancelAtPeer(t *testing.T) {
 		return new(net.Dialer).DialContext(ctx, network, fmt.Sprint("127.0.0.1:", node.portNumber(pooled)))
 	}
 	conn, err := pgx.ConnectConfig(t.Context(), conf)
-	must(t, err)
+	testkit.NoError(t, err)
 	defer conn.Close(t.Context())
 	result := execInBackground(t.Context(), conn, "SELECT pg_sleep(30)")
 	n.server.WaitUntil(0, "SELECT count(*) = 1 FROM pg_stat_activity WHERE wait_event = 'PgSleep'")
 	node = peer
-	must(t, conn.PgConn().CancelRequest(t.Context()))
+	testkit.NoError(t, conn.PgConn().CancelRequest(t.Context()))
 	if err := <-result; !strings.Contains(describeError(err), "canceling statement") {
 		t.Errorf("got %v", err)
 	}

@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/xpd-platform/xpd/internal/shopmodel"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/report/content"
 	"github.com/xpd-platform/xpd/stats/figure"
 )
@@ -140,7 +141,7 @@ func (f *fixture) compare(c check, groups []group, stories []assignedStory) []mi
 			return err
 		})
 	}
-	f.must(readers.Wait())
+	testkit.NoError(f.t, readers.Wait())
 	for i, engine := range engines {
 		r := reports[i]
 		if isFinal := len(f.archive) > 0; r.MovedOut != isFinal || !isFinal && r.Engine != engine {

@@ -15,6 +15,7 @@ import (
 	"github.com/xpd-platform/xpd/client/csvimport"
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/internal/shopmodel"
+	"github.com/xpd-platform/xpd/internal/testkit"
 )
 
 const (
@@ -48,7 +49,7 @@ func (f *fixture) post(messages []message) {
 			events[i] = f.encode(m)
 		}
 		_, err := f.client.Record(f.t.Context(), events)
-		f.must(err)
+		testkit.NoError(f.t, err)
 		messages = messages[n:]
 	}
 }
@@ -80,7 +81,7 @@ func (f *fixture) recordUnsigned(messages []message) {
 			}
 		}
 		_, err := f.node.Store.Record(f.t.Context(), events)
-		f.must(err)
+		testkit.NoError(f.t, err)
 	}
 }
 
@@ -126,7 +127,7 @@ func (f *fixture) importCSV(messages []message, columns csvimport.Events) {
 		records = append(records, cells)
 	}
 	var text bytes.Buffer
-	f.must(csv.NewWriter(&text).WriteAll(records))
+	testkit.NoError(f.t, csv.NewWriter(&text).WriteAll(records))
 	if len(messages) > 0 {
 		f.importFile(".csv", text.Bytes(), columns)
 	}
@@ -135,7 +136,7 @@ func (f *fixture) importCSV(messages []message, columns csvimport.Events) {
 func (f *fixture) importJSON(messages []message) {
 	var text bytes.Buffer
 	for _, m := range messages {
-		f.must(json.NewEncoder(&text).Encode(fileRow(m)))
+		testkit.NoError(f.t, json.NewEncoder(&text).Encode(fileRow(m)))
 	}
 	columns := fileColumns()
 	if columns.IDColumn = "id"; len(messages) > 0 {
@@ -146,9 +147,9 @@ func (f *fixture) importJSON(messages []message) {
 func (f *fixture) importFile(extension string, content []byte, columns csvimport.Events) {
 	f.files++
 	name := filepath.Join(f.dir, strconv.Itoa(f.files)+extension)
-	f.must(os.WriteFile(name, content, 0o600))
+	testkit.NoError(f.t, os.WriteFile(name, content, 0o600))
 	result, err := csvimport.ImportEvents(f.t.Context(), f.client, csvimport.Options{File: name, Rejects: name + csvimport.RejectsSuffix}, columns)
-	if f.must(err); result.Rejected > 0 {
+	if testkit.NoError(f.t, err); result.Rejected > 0 {
 		rejects, _ := os.ReadFile(name + csvimport.RejectsSuffix)
 		f.t.Fatalf("the import rejected rows:\n%s", rejects)
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/internal/pgtest"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/report"
 	"github.com/xpd-platform/xpd/report/months"
 )
@@ -52,27 +53,20 @@ func startFixture(t *testing.T) *fixture {
 	postgres, err := report.New(report.Options{
 		DB: f.db, Experiments: f.node.Store, Past: f.node.Store, Now: f.clock.read, Timeout: time.Hour, StoreAbove: math.MaxInt64,
 	})
-	f.must(err)
+	testkit.NoError(f.t, err)
 	f.reporters = map[string]*report.Reporter{"postgresql": postgres}
 	if *usesDuckDB {
 		f.reporters["duckdb"] = f.node.Reporter
 	}
 	f.client, err = client.NewWith([]string{f.node.URL}, client.Options{Strict: true, HedgeAfter: -1})
-	f.must(err)
+	testkit.NoError(f.t, err)
 	f.shop = f.openShop(cluster)
 	return f
 }
 
-func (f *fixture) must(err error) {
-	f.t.Helper()
-	if err != nil {
-		f.t.Fatal(err)
-	}
-}
-
 func (f *fixture) connect(dsn string) *pgxpool.Pool {
 	pool, err := pgxpool.New(f.t.Context(), dsn)
-	f.must(err)
+	testkit.NoError(f.t, err)
 	f.t.Cleanup(pool.Close)
 	return pool
 }
@@ -137,7 +131,7 @@ func (f *fixture) expose(stories []assignedStory, round int) {
 	}
 	if len(batch.Rows) > 0 {
 		result, err := f.client.ImportAssignments(f.t.Context(), batch)
-		if f.must(err); len(result.Rejected) > 0 {
+		if testkit.NoError(f.t, err); len(result.Rejected) > 0 {
 			f.t.Fatalf("xpd rejected assignments: %+v", result.Rejected)
 		}
 	}
@@ -147,7 +141,7 @@ func (f *fixture) changeIdentities(stories []assignedStory, round int) {
 	for _, s := range stories {
 		for _, in := range s.SignIns {
 			if roundOf(in.At) == round {
-				f.must(f.client.Alias(f.t.Context(), client.Unit{Type: unitType, ID: s.qualify(in.Anonymous)}, client.Unit{Type: unitType, ID: s.qualify(in.Account)}))
+				testkit.NoError(f.t, f.client.Alias(f.t.Context(), client.Unit{Type: unitType, ID: s.qualify(in.Anonymous)}, client.Unit{Type: unitType, ID: s.qualify(in.Account)}))
 			}
 		}
 	}
@@ -157,7 +151,7 @@ func (f *fixture) changeIdentities(stories []assignedStory, round int) {
 		for _, e := range s.Erasures {
 			if e.At.Equal(erasedAt) {
 				_, err := f.node.Store.ForgetUnit(f.t.Context(), experiment.Unit{Type: unitType, ID: s.qualify(e.User)})
-				f.must(err)
+				testkit.NoError(f.t, err)
 			}
 		}
 	}
@@ -172,7 +166,7 @@ func (f *fixture) operate(groups []group, round int) {
 		f.startExperiment(groups)
 	case stopRound:
 		_, err := f.client.StopExperiment(f.t.Context(), experimentKey, experiment.Outcome{}, 0)
-		f.must(err)
+		testkit.NoError(f.t, err)
 	case lateArchiveRound, lateArchiveRound + 1:
 		f.archiveBefore("2026-03")
 	case earlyArchiveRound + archivedRounds, lateArchiveRound + archivedRounds:
@@ -188,38 +182,38 @@ func (f *fixture) startExperiment(groups []group) {
 	}
 	d.Treatments = append(d.Treatments, experiment.Treatment{Key: spareTreatment, Weight: 1})
 	_, err := f.client.CreateLayer(ctx, d.Layer, unitType)
-	f.must(err)
+	testkit.NoError(f.t, err)
 	_, err = f.client.CreateExperiment(ctx, d)
-	f.must(err)
+	testkit.NoError(f.t, err)
 	_, err = f.client.MoveExperiment(ctx, experimentKey, client.Start, 0)
-	f.must(err)
+	testkit.NoError(f.t, err)
 }
 
 // archiveBefore takes the steps of xpd archive.
 func (f *fixture) archiveBefore(month string) {
 	ctx, service := f.t.Context(), f.client.OldEvents()
 	plan, err := service.Plan(ctx, month)
-	f.must(err)
+	testkit.NoError(f.t, err)
 	var names []string
 	var file []months.Row
 	parts := map[int][]months.Month{}
 	for part := range plan.Parts {
 		found, err := service.Sums(ctx, month, part)
-		f.must(err)
+		testkit.NoError(f.t, err)
 		for _, m := range found.Months {
 			rows, err := service.Events(ctx, []string{m.Month}, part)
-			f.must(err)
+			testkit.NoError(f.t, err)
 			names, file, parts[part] = append(names, m.Month), append(file, rows.Rows...), found.Months
 		}
 	}
 	for left := len(names); left > 0; {
 		prepared, err := service.Prepare(ctx, slices.Compact(slices.Sorted(slices.Values(names))))
-		f.must(err)
+		testkit.NoError(f.t, err)
 		left = prepared.Left
 	}
 	for part, tallies := range parts {
 		_, err := service.Remove(ctx, part, tallies)
-		f.must(err)
+		testkit.NoError(f.t, err)
 	}
 	f.archive = append(f.archive, file)
 }
@@ -236,7 +230,7 @@ func (f *fixture) restoreArchive() {
 	for _, file := range append([][]months.Row{early}, f.archive...) {
 		for rows := range slices.Chunk(file, 1000) {
 			_, err := f.client.OldEvents().Restore(f.t.Context(), rows)
-			f.must(err)
+			testkit.NoError(f.t, err)
 		}
 	}
 	f.archive = nil

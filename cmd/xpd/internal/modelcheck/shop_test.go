@@ -23,6 +23,7 @@ import (
 	"github.com/xpd-platform/xpd/internal/poll"
 	"github.com/xpd-platform/xpd/internal/shopmodel"
 	"github.com/xpd-platform/xpd/internal/task"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/internal/tracking"
 	"github.com/xpd-platform/xpd/pgcluster"
 )
@@ -81,7 +82,7 @@ func (f *fixture) openShop(cluster *pgtest.Cluster) *shop {
 	s := &shop{fixture: f, pool: f.connect(cluster.DSN(0) + " dbname=shop"), feeds: loader.Store{DB: f.db, Now: f.clock.read}}
 	for _, sql := range []string{shopSQL + strings.ReplaceAll(tracking.SchemaSQL, "clock_timestamp()", "public.shop_clock()"), f.readTrigger()} {
 		_, err := s.pool.Exec(f.t.Context(), sql)
-		f.must(err)
+		testkit.NoError(f.t, err)
 	}
 	primary := tracking.Primary{DB: f.db, Config: func() (*pgx.ConnConfig, error) {
 		config := s.pool.Config().ConnConfig
@@ -96,7 +97,7 @@ func (f *fixture) openShop(cluster *pgtest.Cluster) *shop {
 // readTrigger returns the manual's trigger, with the optional discounts and properties.
 func (f *fixture) readTrigger() string {
 	page, err := os.ReadFile("../../../../docs/sdks/sql.md")
-	f.must(err)
+	testkit.NoError(f.t, err)
 	match := regexp.MustCompile("(?s)```sql\n(CREATE FUNCTION version_of_order.*?)(is_cancelled =>.*?)```").FindSubmatch(page)
 	if match == nil {
 		f.t.Fatal("docs/sdks/sql.md has no block that starts with CREATE FUNCTION version_of_order and passes is_cancelled")
@@ -121,8 +122,8 @@ func (s *shop) startFeeds() {
 	for _, q := range queryFeeds {
 		definition, err := feed.Parse(fmt.Sprintf(
 			"name: %s\nschedule: manual\nfrom: {address: 'postgresql://shop@shop.invalid/shop', query: %q, cursor: %s}\nto:\n events: %s", q.name, q.query, q.cursor, q.to))
-		s.must(err)
-		s.must(s.feeds.Apply(s.t.Context(), definition))
+		testkit.NoError(s.t, err)
+		testkit.NoError(s.t, s.feeds.Apply(s.t.Context(), definition))
 	}
 }
 
@@ -137,8 +138,8 @@ func (s *shop) runFeeds(messages map[channel][]message) {
 		if len(messages[q.via]) == 0 {
 			continue
 		}
-		s.must(s.feeds.Run(s.t.Context(), q.name, client.FeedRange{}))
-		s.must(runner.Step(s.t.Context()))
+		testkit.NoError(s.t, s.feeds.Run(s.t.Context(), q.name, client.FeedRange{}))
+		testkit.NoError(s.t, runner.Step(s.t.Context()))
 		var state client.Feed
 		s.await("the feed "+q.name, func(ctx context.Context) (_ bool, err error) {
 			state, err = s.feeds.Get(ctx, q.name)
@@ -161,7 +162,7 @@ func (s *shop) write(messages map[channel][]message) {
 			queueStatement(&batch, m)
 		}
 	}
-	s.must(s.pool.SendBatch(s.t.Context(), &batch).Close())
+	testkit.NoError(s.t, s.pool.SendBatch(s.t.Context(), &batch).Close())
 	if len(messages[viaTrigger])+len(messages[viaTrack]) > 0 {
 		s.drainQueue()
 	}
@@ -191,7 +192,7 @@ ON CONFLICT (id) DO UPDATE SET (user_id, created_at, status, total, discounts, c
 
 // drainQueue starts a new worker, which begins without a pause.
 func (s *shop) drainQueue() {
-	s.must(s.drain.Step(s.t.Context()))
+	testkit.NoError(s.t, s.drain.Step(s.t.Context()))
 	defer s.drain.Stop()
 	var rejected string
 	s.await("the queue of xpd.track", func(ctx context.Context) (isEmpty bool, err error) {

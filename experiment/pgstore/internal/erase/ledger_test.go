@@ -15,6 +15,7 @@ import (
 	"github.com/xpd-platform/xpd/experiment/pgstore/internal/storetest"
 	"github.com/xpd-platform/xpd/internal/erasure"
 	"github.com/xpd-platform/xpd/internal/pgtest"
+	"github.com/xpd-platform/xpd/internal/testkit"
 )
 
 // site is a database with its own secret, and a store whose clock advances by one second for each action.
@@ -37,19 +38,12 @@ func newSite(t *testing.T) *site {
 		storetest.MustLayer(t, s.Store, key)
 		storetest.MustRun(t, s.Store, storetest.EvenSplit(key, key, 0, 10000))
 	}
-	s.must(s.PutSegment(t.Context(), experiment.Segment{Key: "staff"}, 0))
+	testkit.Must(s.PutSegment(t.Context(), experiment.Segment{Key: "staff"}, 0))(s.t)
 	return s
 }
 
 func (s *site) now() time.Time {
 	return storetest.Noon.Add(time.Duration(s.seconds.Load()) * time.Second)
-}
-
-func (s *site) must(_ any, err error) {
-	s.t.Helper()
-	if err != nil {
-		s.t.Fatal(err)
-	}
 }
 
 // The first actions of act can also follow an erasure.
@@ -60,18 +54,18 @@ func (s *site) act(action, user int, key string) {
 	switch action {
 	case 0:
 		storetest.MustDecide(s.t, s.Store, u, key)
-		s.must(s.Expose(ctx, u, []experiment.ExposureRequest{{Experiment: key, At: s.now()}}))
+		testkit.Must(s.Expose(ctx, u, []experiment.ExposureRequest{{Experiment: key, At: s.now()}}))(s.t)
 	case 1:
-		s.must(s.Record(ctx, []experiment.Event{storetest.PageView(step, u)}))
+		testkit.Must(s.Record(ctx, []experiment.Event{storetest.PageView(step, u)}))(s.t)
 	case 2: // The sender's clock is ahead.
-		s.must(s.Record(ctx, []experiment.Event{storetest.PageView(step+200, u)}))
+		testkit.Must(s.Record(ctx, []experiment.Event{storetest.PageView(step+200, u)}))(s.t)
 	case 3:
-		s.must(nil, s.Alias(ctx, storetest.User(100+step), u))
+		testkit.NoError(s.t, s.Alias(ctx, storetest.User(100+step), u))
 	case 4:
-		s.must(nil, s.ExcludeUnit(ctx, u, "a bot"))
+		testkit.NoError(s.t, s.ExcludeUnit(ctx, u, "a bot"))
 	case 5:
-		s.must(s.pool.Exec(ctx, `WITH u AS (INSERT INTO unit VALUES ($1, 'user', $2) ON CONFLICT DO NOTHING)
-INSERT INTO unit_attribute VALUES ($1, $3, '{"plan": "pro"}')`, [16]byte(u.Key()), u.ID, s.now()))
+		testkit.Must(s.pool.Exec(ctx, `WITH u AS (INSERT INTO unit VALUES ($1, 'user', $2) ON CONFLICT DO NOTHING)
+INSERT INTO unit_attribute VALUES ($1, $3, '{"plan": "pro"}')`, [16]byte(u.Key()), u.ID, s.now()))(s.t)
 	}
 }
 
@@ -86,11 +80,11 @@ func (s *site) play(seed uint64, erase bool) {
 	for _, user := range r.Perm(users + 6)[:20] { // Some IDs are only in the list.
 		listed = append(listed, storetest.User(user).Key())
 	}
-	s.must(s.ListUnits(s.t.Context(), "staff", listed))
+	testkit.Must(s.ListUnits(s.t.Context(), "staff", listed))(s.t)
 	for range 20 {
 		user := r.IntN(users + 6)
 		if s.seconds.Add(1); erase {
-			s.must(s.ForgetUnit(s.t.Context(), storetest.User(user)))
+			testkit.Must(s.ForgetUnit(s.t.Context(), storetest.User(user)))(s.t)
 		}
 		s.act(1, r.IntN(users), "")
 	}
@@ -105,7 +99,7 @@ func (s *site) describe() (text string) {
 	for i := range keys {
 		keys[i] = storetest.User(i).Key()
 	}
-	s.must(nil, s.pool.QueryRow(s.t.Context(), `
+	testkit.NoError(s.t, s.pool.QueryRow(s.t.Context(), `
 SELECT string_agg(line, E'\n' ORDER BY line) FROM (
 	SELECT key, 'unit' FROM unit
 	UNION ALL SELECT unit_key, concat('assignment ', assigned_at, ' exposed ', exposed_at) FROM assignment FULL JOIN exposure USING (unit_key, run_id)
@@ -120,7 +114,7 @@ SELECT string_agg(line, E'\n' ORDER BY line) FROM (
 }
 
 func (s *site) erasedAt(user int) (at string) {
-	s.must(nil, s.pool.QueryRow(s.t.Context(), `SELECT erased_at($1)::text`, [16]byte(storetest.User(user).Key())).Scan(&at))
+	testkit.NoError(s.t, s.pool.QueryRow(s.t.Context(), `SELECT erased_at($1)::text`, [16]byte(storetest.User(user).Key())).Scan(&at))
 	return at
 }
 
@@ -147,7 +141,7 @@ func TestApply_equalsTheOriginalErasures(t *testing.T) {
 			original.play(seed, true)
 			restored.play(seed, false)
 			if seed%2 == 0 { // Otherwise the backup is older than the secret.
-				restored.must(restored.pool.Exec(t.Context(), `UPDATE erasure_state SET secret = $1`, original.ledger.Secrets[0][:]))
+				testkit.Must(restored.pool.Exec(t.Context(), `UPDATE erasure_state SET secret = $1`, original.ledger.Secrets[0][:]))(restored.t)
 			}
 			want := original.describe()
 			if restored.describe() == want {
@@ -175,15 +169,15 @@ func TestApply_followsRestoredMerges(t *testing.T) {
 	t.Parallel()
 	original, restored := newSite(t), newSite(t)
 	restored.act(0, 2, "early")
-	restored.must(nil, restored.Alias(t.Context(), storetest.User(2), storetest.User(1)))
+	testkit.NoError(restored.t, restored.Alias(t.Context(), storetest.User(2), storetest.User(1)))
 	original.seconds.Store(10)
-	original.must(original.ForgetUnit(t.Context(), storetest.User(1)))
+	testkit.Must(original.ForgetUnit(t.Context(), storetest.User(1)))(original.t)
 	restored.apply(original.ledger)
 	if storetest.Count(t, restored.pool, `SELECT count(*) FROM unit`) != 0 || restored.erasedAt(2) != original.erasedAt(1) {
 		t.Errorf("the merged ID is not erased:\n%s", restored.describe())
 	}
 
-	restored.must(restored.ListUnits(t.Context(), "staff", []experiment.UnitKey{storetest.User(1).Key()}))
+	testkit.Must(restored.ListUnits(t.Context(), "staff", []experiment.UnitKey{storetest.User(1).Key()}))(restored.t)
 	restored.apply(original.ledger)
 	if storetest.Count(t, restored.pool, `SELECT count(*) FROM segment_unit`) != 1 {
 		t.Error("an erasure that was already applied has removed later data")

@@ -13,6 +13,7 @@ import (
 	"github.com/xpd-platform/xpd/experiment/pgstore"
 	"github.com/xpd-platform/xpd/experiment/pgstore/internal/leases"
 	"github.com/xpd-platform/xpd/experiment/pgstore/internal/storetest"
+	"github.com/xpd-platform/xpd/internal/testkit"
 )
 
 // leaseFixture has a store that is not running, so a test builds and cleans up the filters itself. The experiment in
@@ -29,35 +30,31 @@ func newLeaseFixture(t *testing.T) leaseFixture {
 	pool := storetest.NewDB(t)
 	s, err := pgstore.New(storetest.Options(pool))
 	l := leaseFixture{T: t, s: s, pool: pool}
-	l.must(nil, err)
-	l.must(l.s.CreateLayer(t.Context(), experiment.Layer{Key: "l", UnitType: "user"}))
-	l.must(l.s.CreateExperiment(t.Context(), experiment.Definition{
+	testkit.NoError(l, err)
+	testkit.Must(l.s.CreateLayer(t.Context(), experiment.Layer{Key: "l", UnitType: "user"}))(l)
+	testkit.Must(l.s.CreateExperiment(t.Context(), experiment.Definition{
 		Key: "e", Layer: "l", Slots: []experiment.SlotRange{{From: 0, To: 10000}}, End: new(time.Now().Add(time.Hour)),
 		Treatments: []experiment.Treatment{{Key: "a", Control: true, Weight: 1}},
-	}))
-	l.must(l.s.MoveExperiment(t.Context(), "e", experiment.StateRunning, 0))
+	}))(l)
+	testkit.Must(l.s.MoveExperiment(t.Context(), "e", experiment.StateRunning, 0))(l)
 	return l
 }
 
-func (l leaseFixture) must(_ any, err error) {
+func (l leaseFixture) execSQL(text string) {
 	l.Helper()
-	if err != nil {
-		l.Fatal(err)
-	}
+	testkit.Must(l.pool.Exec(l.Context(), text))(l)
 }
-
-func (l leaseFixture) execSQL(text string) { l.Helper(); l.must(l.pool.Exec(l.Context(), text)) }
 
 func (l leaseFixture) queryBool(condition string) (result bool) {
 	l.Helper()
-	l.must(nil, l.pool.QueryRow(l.Context(), "SELECT "+condition).Scan(&result))
+	testkit.NoError(l, l.pool.QueryRow(l.Context(), "SELECT "+condition).Scan(&result))
 	return result
 }
 
 func (l leaseFixture) renew(no int64, after experiment.Grant) experiment.Grant {
 	l.Helper()
 	g, err := l.tryRenew(no, after)
-	l.must(nil, err)
+	testkit.NoError(l, err)
 	return g
 }
 
@@ -70,7 +67,7 @@ func (l leaseFixture) tryRenew(no int64, after experiment.Grant) (experiment.Gra
 func (l leaseFixture) writeDecision(id string) experiment.Print {
 	l.Helper()
 	u := experiment.Unit{Type: "user", ID: id}
-	l.must(l.s.Leases().Write(l.Context(), []experiment.Decided{{Unit: u, At: time.Now(), Treatments: []experiment.Given{{Experiment: "e", Run: 1, Treatment: "a", Version: 2}}}}))
+	testkit.Must(l.s.Leases().Write(l.Context(), []experiment.Decided{{Unit: u, At: time.Now(), Treatments: []experiment.Given{{Experiment: "e", Run: 1, Treatment: "a", Version: 2}}}}))(l)
 	return u.Key().Print()
 }
 
@@ -78,14 +75,14 @@ func (l leaseFixture) writeDecision(id string) experiment.Print {
 func (l leaseFixture) isLayerHeld() bool {
 	l.Helper()
 	held, err := leases.IsHeld(l.Context(), l.pool, "l")
-	l.must(nil, err)
+	testkit.NoError(l, err)
 	return held
 }
 
 func TestRenew_outOfOrder(t *testing.T) {
 	t.Parallel()
 	l := newLeaseFixture(t)
-	l.must(nil, l.s.Leases().BuildFilters(t.Context()))
+	testkit.NoError(l, l.s.Leases().BuildFilters(t.Context()))
 	l.renew(2, experiment.Grant{})
 	l.execSQL(`INSERT INTO lease_recall VALUES ('l', 'infinity')`)
 	if _, err := l.tryRenew(1, experiment.Grant{}); !errors.Is(err, experiment.ErrConflict) {
@@ -102,7 +99,7 @@ func TestRenew_outOfOrder(t *testing.T) {
 func TestLease_onAnotherPrimary(t *testing.T) {
 	t.Parallel()
 	l := newLeaseFixture(t)
-	l.must(nil, l.s.Leases().BuildFilters(t.Context()))
+	testkit.NoError(l, l.s.Leases().BuildFilters(t.Context()))
 	l.renew(1, experiment.Grant{})
 	l.execSQL(`UPDATE lease SET ends_at = now() - interval '1 minute'`)
 	if l.isLayerHeld() {
@@ -121,7 +118,7 @@ func TestRenew_printsSinceTheCursor(t *testing.T) {
 	t.Parallel()
 	l := newLeaseFixture(t)
 	ann := l.writeDecision("ann")
-	l.must(nil, l.s.Leases().BuildFilters(t.Context()))
+	testkit.NoError(l, l.s.Leases().BuildFilters(t.Context()))
 	first := l.renew(1, experiment.Grant{})
 	bob := l.writeDecision("bob")
 	second := l.renew(2, first)
@@ -131,7 +128,7 @@ func TestRenew_printsSinceTheCursor(t *testing.T) {
 		t.Errorf("the grants have %v and %v, want %d and then only %d", members(first), members(second), ann, bob)
 	}
 	for !l.queryBool(`count(*) = 1 FROM lease_print`) { // The merge succeeds once the transactions of other tests have ended.
-		l.must(nil, l.s.Leases().CleanUp(t.Context()))
+		testkit.NoError(l, l.s.Leases().CleanUp(t.Context()))
 	}
 	third := l.renew(3, second)
 	if !slices.Contains(members(third), cy) {
@@ -144,7 +141,7 @@ func TestRenew_printsSinceTheCursor(t *testing.T) {
 
 	l.execSQL(`UPDATE lease SET ends_at = now() - interval '2 hours'`)
 	for range 2 {
-		l.must(nil, l.s.Leases().CleanUp(t.Context()))
+		testkit.NoError(l, l.s.Leases().CleanUp(t.Context()))
 	}
 	if l.writeDecision("dee"); l.queryBool(`EXISTS (SELECT FROM lease UNION ALL SELECT FROM lease_filter UNION ALL SELECT FROM lease_print)`) {
 		t.Error("lease data remains long after the last lease ended")
@@ -154,15 +151,15 @@ func TestRenew_printsSinceTheCursor(t *testing.T) {
 func TestRenew_largeFiltersOneByOne(t *testing.T) {
 	t.Parallel()
 	l := newLeaseFixture(t)
-	l.must(l.s.CreateLayer(t.Context(), experiment.Layer{Key: "m", UnitType: "user"}))
-	l.must(nil, l.s.Leases().BuildFilters(t.Context()))
+	testkit.Must(l.s.CreateLayer(t.Context(), experiment.Layer{Key: "m", UnitType: "user"}))(l)
+	testkit.NoError(l, l.s.Leases().BuildFilters(t.Context()))
 	l.execSQL(`INSERT INTO lease_print (filter, stray, prints) SELECT id, true, repeat('abcd', 1100000)::bytea FROM lease_filter`)
 	first := l.renew(1, experiment.Grant{})
 	if second := l.renew(2, first); len(first.Holds) != 2 || len(first.Strays) != 1 || len(second.Holds) != 3 || len(second.Strays) != 1 {
 		t.Errorf("the grants hold %v and %v, want one layer more each time", first.Holds, second.Holds)
 	}
 	l.execSQL(`INSERT INTO lease_print (filter, stray, prints) SELECT id, true, repeat('abcd', 8 << 20)::bytea FROM lease_filter WHERE layer = 'm'`)
-	l.must(nil, l.s.Leases().CleanUp(t.Context()))
+	testkit.NoError(l, l.s.Leases().CleanUp(t.Context()))
 	if !l.queryBool(`array_agg(state ORDER BY layer) = '{ready,"too large"}' FROM lease_filter`) {
 		t.Error("a filter that has grown too large is still granted")
 	}
@@ -171,12 +168,12 @@ func TestRenew_largeFiltersOneByOne(t *testing.T) {
 func TestFilters_withAnOlderNode(t *testing.T) {
 	t.Parallel()
 	l := newLeaseFixture(t)
-	l.must(nil, l.s.Leases().BuildFilters(t.Context()))
+	testkit.NoError(l, l.s.Leases().BuildFilters(t.Context()))
 	older, err := pgx.ConnectConfig(t.Context(), l.pool.Config().ConnConfig)
-	l.must(nil, err)
+	testkit.NoError(l, err)
 	defer older.Close(t.Context())
 	l.execSQL(`SELECT bump_definitions()`) // an edit on the older node
-	l.must(older.Exec(t.Context(), `LISTEN xpd_definitions /* form 8 */`))
+	testkit.Must(older.Exec(t.Context(), `LISTEN xpd_definitions /* form 8 */`))(l)
 	if err := l.s.Leases().BuildFilters(t.Context()); !errors.As(err, new(*experiment.InvalidError)) {
 		t.Errorf("BuildFilters() = %v, want a refusal", err)
 	}
