@@ -243,6 +243,9 @@ func (r *Reporter) holdoutMetrics(ctx context.Context, q *content.HoldoutQuery) 
 	return metrics, err
 }
 
+// regroupedOneIn sets the limit for the units that have changed groups: one in so many units of the smaller group.
+const regroupedOneIn = 20
+
 // fillHoldout fills out with the evaluated comparison of the holdout and the other units, which e models as two treatments.
 // It returns an *experiment.InvalidError if events of the time range must be restored first.
 func fillHoldout(ctx context.Context, e experiment.Experiment, s eventsql.Scope, out *Report) error {
@@ -270,6 +273,17 @@ func fillHoldout(ctx context.Context, e experiment.Experiment, s eventsql.Scope,
 	}
 	if err := s.Tx.QueryRow(ctx, `SELECT count(*) FROM erasure WHERE erased_at >= $1`, out.StartedAt).Scan(&out.LeftOut.Erased); err != nil {
 		return err
+	}
+	regrouped, err := s.Regrouped(ctx)
+	if err != nil {
+		return err
+	}
+	if smallerGroup := min(out.Treatments[0].Exposed, out.Treatments[1].Exposed); regrouped*regroupedOneIn > smallerGroup {
+		out.Edits = append(out.Edits, Edit{
+			Version: out.Version, At: out.StartedAt, Field: domainField,
+			What: words.CountNoun(regrouped, "unit") + " changed groups when they signed in",
+			Why:  "these units make the difference between the groups look smaller; use a unit type whose ID does not change at sign-in, such as a device",
+		})
 	}
 	return design.Evaluate(out, nil)
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/internal/ordertable"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/report"
 	"github.com/xpd-platform/xpd/report/content"
 )
@@ -75,4 +76,37 @@ func TestSeries_countsAnOrderOnlyAtItsLastTime(t *testing.T) {
 			t.Errorf("the days have %d and %d units, want 0 and 1", p[0].Units, p[1].Units)
 		}
 	}
+}
+
+func TestFilter_takesEachPropertyOfAnOrderFromItsOwnEvent(t *testing.T) {
+	t.Parallel()
+	where := &experiment.Conditions{"tier": experiment.StringValue("gold"), "device": experiment.StringValue("phone")}
+	runOnBothEngines(t, func(d *experiment.Definition) { d.Metrics[0].Where = where }, func(s *story) {
+		s.exposeNewUnits("b", 2)
+		for i, id := range s.exposeNewUnits("a", 2) {
+			web := newOrder(id, id, s.now().Add(time.Minute), 10)
+			web.Properties = map[string]experiment.Value{"device": experiment.StringValue([]string{"phone", "desktop"}[i])}
+			s.importEvents(s.t, web, withTier(newOrder(id, id, s.now().Add(time.Hour), 10), "gold"))
+		}
+		s.advanceClock(2 * time.Hour)
+		s.expectReport("1/2 0/2")
+	})
+}
+
+// The order's first total arrives after the stop, and after the time at which a table changed the order.
+func TestOrders_countAFirstTotalThatALaterVersionPrecedes(t *testing.T) {
+	t.Parallel()
+	runOnBothEngines(t, nil, func(s *story) {
+		s.runStore(s.t)
+		s.exposeNewUnits("b", 1)
+		id, placed := s.exposeNewUnits("a", 1)[0], s.now().Add(time.Minute)
+		s.advanceClock(time.Hour)
+		s.moveToState(experiment.StateStopped)
+		changed := s.now().Add(time.Minute)
+		s.advanceClock(time.Hour)
+		testkit.Must(s.Record(s.t.Context(), []experiment.Event{newOrder(id, id, placed, 10)}))(s.t)
+		s.advanceClock(time.Hour)
+		s.importEvents(s.t, changedAt(newOrder(id, id, placed, 7), changed))
+		s.expectReport("1/1 0/1")
+	})
 }

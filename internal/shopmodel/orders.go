@@ -2,8 +2,7 @@ package shopmodel
 
 // resolve returns the order as one purchase of a person, followed by the order's refunds in other currencies. The result is empty
 // if the order does not count.
-func (o Order) resolve(scope Scope, people identities) []Event {
-	version := o.versionAtCutOff(scope, people)
+func (o Order) resolve(version Version, scope Scope) []Event {
 	if version.Status != Paid || !scope.includes(version.PlacedAt) {
 		return nil
 	}
@@ -26,18 +25,18 @@ func (o Order) resolve(scope Scope, people identities) []Event {
 	return append([]Event{net}, foreign...)
 }
 
-// versionAtCutOff returns the last version whose time of change is within the cut-off, with a person as its buyer. The result is
-// zero if there is no such version.
-func (o Order) versionAtCutOff(scope Scope, people identities) (last Version) {
-	buyer := ""
+// versionAtCutOff returns the last version whose time of change is within the cut-off, and the person who has the order in that version.
+// The results are zero if there is no such version.
+func (o Order) versionAtCutOff(scope Scope, people identities) (last Version, holder string) {
+	id, person := "", ""
 	for _, v := range o.Versions {
-		if !people.isErased(buyer, v.At) { // The order of an erased buyer no longer changes its buyer.
-			buyer = people.at(v.Buyer, v.At)
+		if !people.isErased(person, v.At) { // The order of an erased buyer no longer changes its buyer.
+			id, person = v.Buyer, people.at(v.Buyer, v.At)
 		}
 		if scope.hasHappened(v.At) && scope.includes(v.ChangedAt) {
-			last = v
-			last.Buyer = buyer
+			last, holder = v, person
+			last.Buyer = id
 		}
 	}
-	return last
+	return last, holder
 }

@@ -20,7 +20,7 @@ type Unit struct {
 	Treatment string
 	ExposedAt time.Time
 	Events    []Event // up to the cut-off, oldest first; each order is one purchase, net of its refunds
-	Earlier   []Event // like Events, but with the exposure as the cut-off
+	Earlier   []Event // like Events, but with the exposure as the cut-off, and only for the ID of that exposure
 }
 
 // includes reports whether a time is within the report's cut-off. A live report has no cut-off.
@@ -51,9 +51,11 @@ func (s Story) Units(scope Scope) []Unit {
 		first := slices.MinFunc(exposures, func(a, b Exposure) int { return a.At.Compare(b.At) })
 		sawTwoTreatments := slices.ContainsFunc(exposures, func(e Exposure) bool { return e.Treatment != first.Treatment })
 		if scope.selects(first.At) && !sawTwoTreatments {
-			atExposure := Scope{Now: scope.Now, Stop: first.At}
+			earlier := slices.DeleteFunc(s.listEvents(person, Scope{Now: scope.Now, Stop: first.At}, people), func(e Event) bool {
+				return !slices.ContainsFunc(exposures, func(x Exposure) bool { return x.User == e.User && x.At.Equal(first.At) })
+			})
 			units = append(units, Unit{
-				Treatment: first.Treatment, ExposedAt: first.At, Events: s.listEvents(person, scope, people), Earlier: s.listEvents(person, atExposure, people),
+				Treatment: first.Treatment, ExposedAt: first.At, Events: s.listEvents(person, scope, people), Earlier: earlier,
 			})
 		}
 	}
@@ -68,8 +70,8 @@ func (s Story) listEvents(person string, scope Scope, people identities) (events
 		}
 	}
 	for _, o := range s.Orders {
-		if purchases := o.resolve(scope, people); len(purchases) > 0 && purchases[0].User == person {
-			events = append(events, purchases...)
+		if version, buyer := o.versionAtCutOff(scope, people); buyer == person {
+			events = append(events, o.resolve(version, scope)...)
 		}
 	}
 	slices.SortStableFunc(events, func(a, b Event) int { return a.At.Compare(b.At) })

@@ -32,7 +32,7 @@ type EventFilter struct {
 	Event         string
 	Where         *experiment.Conditions
 	AllowsMissing bool // an event that lacks a property of Where still matches
-	IsBaseline    bool // orders count as they were at the exposure
+	IsBaseline    bool // orders count as they were at the exposure, and only the ID of the first exposure counts
 	SkipUnsigned  bool // exclude events from browser clients without a signed user token
 
 	From, To           time.Duration // the window in which events count

@@ -23,7 +23,9 @@ type eventFilter struct {
 	statusBeforeWindow string        // the status of events before from: "before" (reported as before the exposure) or "outside" (ignored)
 	maturesAfter       time.Duration // a unit counts only this long after its exposure
 
-	isBaseline   bool // orders count as they were at the exposure, because a treatment can cause their later changes
+	// A baseline counts orders as they were at the exposure, and only the events of the exposed ID. A treatment can cause later changes of
+	// orders, and the sign-ins that bring the history of other IDs.
+	isBaseline   bool
 	skipUnsigned bool // exclude events from browser clients without a signed user token
 }
 
@@ -115,9 +117,13 @@ func exposedEventsSQL(q *Query, s Scope, c eventFilter, columns string) string {
 	default:
 		hasType = `e.type = ` + q.Arg(c.event, "text")
 	}
+	ids := exposedIDsSQL(q, s)
+	if c.isBaseline && s.Aliased && s.domain == nil {
+		ids = firstExposedIDsSQL(q, s, ids)
+	}
 	sql := `
 		SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, ` + isAfterCutoffSQL(q, s, effectiveAt) + ` AS late, ` + unsignedSQL() + ` AS unsigned` + columns + `
-		FROM ` + cmp.Or(s.events, q.eventTableSQL(c.event)) + ` e JOIN ` + exposedIDsSQL(q, s) + ` a ON a.id = e.unit_key
+		FROM ` + cmp.Or(s.events, q.eventTableSQL(c.event)) + ` e JOIN ` + ids + ` a ON a.id = e.unit_key
 		WHERE ` + hasType
 	if from, isLimited := c.lookback(); isLimited { // From this condition, DuckDB derives which row groups it can skip.
 		sql += ` AND e.occurred_at >= a.exposed + ` + q.Arg(from, "interval")

@@ -88,6 +88,22 @@ WHERE a.treatment = `+strconv.Itoa(int(HeldOut))+` AND `+inSQL(q, `t.run_id`, ru
 	return row.Units, err
 }
 
+// Regrouped counts the merged identities that had an event in the span under an ID of the other group. Such a user has changed groups
+// at the sign-in.
+func (s Scope) Regrouped(ctx context.Context) (units int64, err error) {
+	if !s.Aliased {
+		return 0, nil
+	}
+	q, span := s.query(), s.domain.span
+	row, err := collectOne[struct{ Units int64 }](ctx, q, "count the units that have changed their holdout group", `
+SELECT count(DISTINCT a.unit_key) AS units
+FROM `+assignedIDsSQL(q, s)+` a JOIN `+s.domain.groups+` own ON own.key = a.id
+WHERE own.treatment <> a.treatment AND EXISTS (
+	SELECT 1 FROM event e
+	WHERE e.unit_key = a.id AND e.type NOT LIKE '(%' AND e.occurred_at >= `+q.timeSQL(span.From)+` AND e.occurred_at < `+q.timeSQL(span.To)+`)`)
+	return row.Units, err
+}
+
 // bucketHashSQL returns an SQL expression for the hash of the unit u under a salt. It is the hash that package
 // experiment uses for bucketing, before scaling to slots.
 func bucketHashSQL(salt []byte, unitType string) string {

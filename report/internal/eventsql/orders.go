@@ -2,6 +2,7 @@ package eventsql
 
 import (
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/xpd-platform/xpd/experiment"
@@ -84,10 +85,11 @@ func lateChangesSQL(q *Query, s Scope, purchases string) string {
 
 // repeatsTimeSQL is true for a total that takes effect when it is sent; see lateChangesSQL. It needs alikeWindowSQL.
 func repeatsTimeSQL(q *Query) string {
-	within := q.Arg(RepeatedWithin, "interval")
+	// A later version has the time of placing too, but the order's first total may arrive after that version.
+	within, first := q.Arg(RepeatedWithin, "interval"), `min(sequence_at) FILTER (WHERE (valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE)`
 	return `items_total >= 0 AND valid_from IS NULL
-			AND sequence_at > min(sequence_at) OVER (alike ORDER BY occurred_at RANGE BETWEEN ` + within + ` PRECEDING AND ` + within + ` FOLLOWING)
-			AND sequence_at > min(sequence_at) OVER alike + ` + q.Arg(SentTogetherWithin, "interval")
+			AND sequence_at > ` + first + ` OVER (alike ORDER BY occurred_at RANGE BETWEEN ` + within + ` PRECEDING AND ` + within + ` FOLLOWING)
+			AND sequence_at > ` + first + ` OVER alike + ` + q.Arg(SentTogetherWithin, "interval")
 }
 
 func alikeWindowSQL() string {
@@ -192,13 +194,15 @@ func classifiedPurchasesSQL(q *Query, s Scope, c eventFilter, kind experiment.Me
 	s.endsAtExposure = c.isBaseline
 	columns := `, ` + orderColumnsSQL + `, e.value, ` + q.decimalColumnsSQL()
 	names := c.listProperties()
-	if len(names) > 0 {
-		columns += `, ` + q.hasAnyPropertySQL(names) + ` AS tells, ` + c.propertiesSQL(q) + ` AS matches`
+	for i, name := range names {
+		one := c
+		one.where = &experiment.Conditions{name: (*c.where)[name]}
+		columns += fmt.Sprintf(`, %s AS tells%d, %s AS matches%[2]d`, q.hasAnyPropertySQL([]string{name}), i, one.propertiesSQL(q))
 	}
 	c.where = nil
 	purchases := resolveOrdersSQL(q, s, `SELECT *, `+outOfRangeSQL(kind)+` AS out_of_range FROM `+q.shared(exposedEventsSQL(q, s, c, columns))+` e`)
 	if len(names) > 0 {
-		purchases = filterOrdersSQL(q, purchases)
+		purchases = filterOrdersSQL(q, purchases, len(names))
 	}
 	return `
 		SELECT *, CASE WHEN is_late OR ` + isAfterCutoffSQL(q, s, `placed_at`) + ` THEN 'after' WHEN out_of_range THEN 'out of range'
@@ -210,17 +214,21 @@ func classifiedPurchasesSQL(q *Query, s Scope, c eventFilter, kind experiment.Me
 
 // filterOrdersSQL keeps the orders that match a filter, with all of their purchase events, because a cancellation or
 // refund rarely repeats properties such as the device. Among the events that have a filtered property, the event
-// closest to the order's placement decides, so an order never matches two different values. Of an order's versions, only the last
-// can decide. purchases must have the columns tells (the event has one of the filtered properties) and matches (the event matches
-// the filter).
-func filterOrdersSQL(q *Query, purchases string) string {
+// closest to the order's placement decides that property, so an order never matches two different values. Of an order's versions, only the last
+// can decide. For each of the properties, counted from 0, purchases must have columns such as tells0 (the event has the property) and
+// matches0 (the event's value matches).
+func filterOrdersSQL(q *Query, purchases string, properties int) string {
 	isIgnored := `((sent_first OR NOT distrusted) AND NOT (superseded AND ` + isVersionSQL() + `)) IS NOT TRUE`
 	distance := q.microsecondsSQL(q.differenceSQL(`occurred_at`, `coalesce(placed_at, occurred_at)`))
+	matches := make([]string, properties)
+	for i := range matches {
+		matches[i] = fmt.Sprintf(`first_value(matches%d) OVER (
+				PARTITION BY %s
+				ORDER BY %s, tells%[1]d IS NOT TRUE, superseded, abs(%[4]s), sequence_at, id)`, i, orderAtCutoffSQL, isIgnored, distance)
+	}
 	return `
 		SELECT * FROM (
-			SELECT *, first_value(matches) OVER (
-				PARTITION BY ` + orderAtCutoffSQL + `
-				ORDER BY ` + isIgnored + `, tells IS NOT TRUE, superseded, abs(` + distance + `), sequence_at, id) AS chosen
+			SELECT *, ` + strings.Join(matches, ` AND `) + ` AS chosen
 			FROM (` + purchases + `) told
 		) told
 		WHERE chosen`

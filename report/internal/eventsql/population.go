@@ -59,6 +59,13 @@ func exposedIDsSQL(q *Query, s Scope) string {
 			WHERE ` + isCountedSQL(q, s))
 }
 
+// firstExposedIDsSQL restricts the result of exposedIDsSQL to the IDs under which the units were first exposed.
+func firstExposedIDsSQL(q *Query, s Scope, ids string) string {
+	return q.shared(`
+			SELECT listed.* FROM ` + ids + ` listed JOIN (` + assignmentsSQL(s.tables(q)) + `) a ON a.unit_key = listed.id
+			WHERE a.exposed_at IS NOT NULL AND ` + exposedSQL + ` <= listed.exposed`)
+}
+
 // fromExposedSQL returns the FROM and WHERE clauses for the units (a) that the scope counts.
 func fromExposedSQL(q *Query, s Scope) string {
 	return `FROM ` + assignedSQL(q, s) + ` a WHERE ` + isCountedSQL(q, s)

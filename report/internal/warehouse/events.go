@@ -61,8 +61,13 @@ GROUP BY key_hash, name`)
 
 // exposedEventsSQL selects the events of the analyzed units that meet a condition. The result has the columns person, cell, part and
 // exposed (see createMemberTables), t (when the event took effect), after_cutoff (t is after the report's cutoff) and unsigned (the event
-// came from a browser client without a signed user token). It also has the given columns, each of which needs an alias.
-func (r *session) exposedEventsSQL(condition, columns string) string {
+// came from a browser client without a signed user token). It also has the given columns, each of which needs an alias. A baseline has only
+// the events of the IDs under which the units were first exposed.
+func (r *session) exposedEventsSQL(condition, columns string, isBaseline bool) string {
+	ids := `(SELECT id, person, cell, part, exposed FROM ` + r.exposed + `)`
+	if isBaseline {
+		ids = `(SELECT id, person, cell, part, exposed FROM ` + r.exposed + ` WHERE is_first)`
+	}
 	columns = fmt.Sprintf(`assumeNotNull(ifNull(valid_from_us, occurred_at_us)) AS t, t > %s AS after_cutoff, ifNull(sender, 0) = %d AS unsigned, %s`,
 		microsSQL(r.bounds.Until), experiment.SenderUnsignedPage, columns)
 	where := r.whereVersionsSQL() + ` AND deleted = 0 AND ` + condition
@@ -71,11 +76,14 @@ func (r *session) exposedEventsSQL(condition, columns string) string {
 	}
 	from := ` FROM ` + r.db.Versions("events") + ` `
 	if r.db.IsCluster() { // the shards do the join, so that they return only the events of the analyzed units
-		join := `GLOBAL ALL INNER JOIN ` + r.exposed + ` ON ` + idSQL + ` = id `
+		if !isBaseline {
+			ids = r.exposed
+		}
+		join := `GLOBAL ALL INNER JOIN ` + ids + ` ON ` + idSQL + ` = id `
 		return r.latestEventsSQL(`SELECT person, cell, part, exposed, ` + columns + from + join + where)
 	}
 	return r.latestEventsSQL(`SELECT `+idSQL+` AS id, `+columns+from+where) +
-		` AS e ALL INNER JOIN (SELECT id, person, cell, part, exposed FROM ` + r.exposed + `) AS x USING (id)`
+		` AS e ALL INNER JOIN ` + ids + ` AS x USING (id)`
 }
 
 // latestEventsSQL returns a subquery that restricts a query to one row for the latest version of each event. The query must end

@@ -44,16 +44,17 @@ HAVING assigned OR signed_in`
 
 // membersSQL selects each ID with the state of its merged identity (the column person). The column own is 1 for exactly one ID per
 // identity, so that identities can be counted. The column mixed marks a unit that was seen in two treatments. An identity has the
-// earliest assignment of any of its IDs. An ID's exposure is used only if that ID had the identity's treatment.
+// earliest assignment of any of its IDs. An ID's exposure is used only if that ID had the identity's treatment. The column is_first marks the
+// ID under which the identity was first exposed.
 func (r *session) membersSQL() string {
 	return `
-SELECT id, id AS person, toUInt8(1) AS own, had AS treatment, had_version AS version, seen AS exposed, conflict AS mixed, exclusion AS excluded
+SELECT id, id AS person, toUInt8(1) AS own, had AS treatment, had_version AS version, seen AS exposed, conflict AS mixed, exclusion AS excluded, toUInt8(1) AS is_first
 FROM xpd_ids
 WHERE NOT signed_in AND assigned_at <= ` + microsSQL(r.bounds.AsOf) + `
 UNION ALL
-SELECT id, UUIDStringToNum(signed_as) AS person, no = 1 AS own, treatment, version, exposed, mixed, excluded
+SELECT id, UUIDStringToNum(signed_as) AS person, no = 1 AS own, treatment, version, exposed, mixed, excluded, own_seen <= exposed AS is_first
 FROM (
-	SELECT signed_as, ids, treatment, version, mixed, excluded,
+	SELECT signed_as, ids, seens, treatment, version, mixed, excluded,
 		arrayReduce('min', arrayMap((h, s) -> if(h = treatment, s, toInt64(` + itoa(farFuture) + `)), hads, seens)) AS exposed
 	FROM (
 		SELECT signed_as, groupArray(id) AS ids, groupArray(had) AS hads, groupArray(seen) AS seens, max(conflict) AS mixed, max(exclusion) AS excluded,
@@ -64,7 +65,7 @@ FROM (
 		HAVING max(assigned AND assigned_at <= ` + microsSQL(r.bounds.AsOf) + `)
 	)
 )
-ARRAY JOIN ids AS id, arrayEnumerate(ids) AS no`
+ARRAY JOIN ids AS id, seens AS own_seen, arrayEnumerate(ids) AS no`
 }
 
 // isCountedSQL returns a condition that is true for the members that the report does not exclude.
@@ -86,7 +87,7 @@ func (r *session) createMemberTables(ctx context.Context) error {
 	r.exposed = "xpd_exposed"
 	err := r.exec(ctx, createTempTableSQL("xpd_ids", r.idsSQL()), createTempTableSQL("xpd_members", r.membersSQL()),
 		`DROP TEMPORARY TABLE xpd_ids`, createTempTableSQL(r.exposed, `
-SELECT id, person, own, treatment, version, exposed, toInt16(`+cell+`) AS cell, toUInt8(0) AS part
+SELECT id, person, own, is_first, treatment, version, exposed, toInt16(`+cell+`) AS cell, toUInt8(0) AS part
 FROM xpd_members
 WHERE `+r.isCountedSQL()+` AND exposed <= `+microsSQL(r.bounds.ExposedUntil)))
 	if err != nil {

@@ -7,7 +7,6 @@ import (
 	"slices"
 
 	"github.com/xpd-platform/xpd/experiment"
-	"github.com/xpd-platform/xpd/pipeline/clickhouse"
 	"github.com/xpd-platform/xpd/report/internal/eventsql"
 )
 
@@ -55,14 +54,17 @@ func (r *session) eventsSQL(ctx context.Context, c eventsql.EventFilter) (string
 		}
 		return `(
 SELECT person, cell, part, exposed, after_cutoff AS late, unsigned, beyond, val, t AS placed, 0 AS stray, 0 AS corrected, 1 AS stands, 0 AS void, 0 AS cancelled, '' AS cur
-FROM ` + r.exposedEventsSQL(condition, columns) + `)`, nil
+FROM ` + r.exposedEventsSQL(condition, columns, c.IsBaseline) + `)`, nil
 	}
-	hasProperty, matches := `0`, `1`
-	if c.Where != nil && len(*c.Where) > 0 {
-		hasProperty, matches = `hasAny(property_names, [`+clickhouse.Quote(slices.Sorted(maps.Keys(*c.Where))...)+`])`, propertiesSQL(c)
+	hasProperty, matches := `0`, `0` // Bit i stands for the filter's property i.
+	for i, name := range listProperties(c) {
+		one := c
+		one.Where = &experiment.Conditions{name: (*c.Where)[name]}
+		hasProperty += fmt.Sprintf(` + %d * %s`, 1<<i, hasPropertySQL(name))
+		matches += fmt.Sprintf(` + %d * ifNull(%s, 0)`, 1<<i, propertiesSQL(one))
 	}
 	sql := r.ordersSQL(r.exposedEventsSQL(condition, fmt.Sprintf(`%s, %s, ifNull(discounts, 0) AS off, ifNull(currency, '') AS code,
-		materialize(%s) AS tells, materialize(%s) AS matches`, columns, orderColumnsSQL(), hasProperty, matches)), c)
+		materialize(%s) AS tells, materialize(%s) AS matches`, columns, orderColumnsSQL(), hasProperty, matches), c.IsBaseline), c)
 	if r.orders[sql] == "" {
 		r.orders[sql] = fmt.Sprint("xpd_orders", len(r.orders))
 		if err := r.exec(ctx, createTempTableSQL(r.orders[sql], sql)); err != nil {
@@ -70,6 +72,14 @@ FROM ` + r.exposedEventsSQL(condition, columns) + `)`, nil
 		}
 	}
 	return r.orders[sql], nil
+}
+
+// listProperties returns the names of the filtered properties.
+func listProperties(c eventsql.EventFilter) []string {
+	if c.Where == nil {
+		return nil
+	}
+	return slices.Sorted(maps.Keys(*c.Where))
 }
 
 // orderColumnsSQL selects the columns that place a purchase among the events of its order. ordersSQL describes these columns.
@@ -95,7 +105,7 @@ func lateChangesSQL(purchases, cutoff string) string {
 SELECT name FROM (
 	SELECT name, sent_at, occurred_at, times, sents FROM (
 		SELECT exposed, min(sent) AS first_sent, groupArray(name) AS names, groupArray(dated) AS dateds, groupArray(occurred) AS times, groupArray(sent) AS sents
-		FROM %[1]s AND named AND amount >= 0
+		FROM %[1]s AND named AND amount >= 0 AND NOT (dated AND t > occurred AND sent = t)
 		GROUP BY person, exposed, beyond, order_name, trust
 		HAVING count() > 1 AND max(sent) > %[2]s
 	)
@@ -115,8 +125,8 @@ WHERE arrayExists((x, r) -> greatest(x - occurred_at, occurred_at - x) <= %[4]d 
 // orders that match.
 //
 // In purchases, named is true if the event has an order ID, sent is its creation stamp or else its arrival time, dated is true if it has
-// valid_from, unstamped is true if it has no creation stamp, held_until is when its order left the unit, off is its discount, code is its currency, trust is its sender (lower is more trusted), and tells is true if it has a filtered
-// property. Within the query, standing is the array index of the effective total. eventsSQL describes the columns of the result.
+// valid_from, unstamped is true if it has no creation stamp, held_until is when its order left the unit, off is its discount, code is its currency, trust is its sender (lower is more trusted), and tells has a bit for each filtered
+// property that it has. Within the query, standing is the array index of the effective total. eventsSQL describes the columns of the result.
 func (r *session) ordersSQL(purchases string, c eventsql.EventFilter) string {
 	const carried = `person, cell, part, exposed, changed_late, beyond, named, totals, ts, rs, names, amounts, offs, codes, vals, unsigneds, tellings, matchings, versions`
 	skew, cutoff := itoa(experiment.ClockSkew.Microseconds()), microsSQL(r.bounds.Until)
@@ -162,9 +172,9 @@ func (r *session) ordersSQL(purchases string, c eventsql.EventFilter) string {
 	FROM (` + timed + `) WHERE ` + forceReadSQL(`latest, last_sent`)
 	priced := `SELECT ` + carried + `, overs, olds, mutes, purchases, stray, placed, standing, codes[standing] AS standing_code FROM (` + ranked + `)`
 	chosen := `1`
-	if c.Where != nil && len(*c.Where) > 0 {
-		chosen = `arraySort((m, mute, tl, old, x, r, n) -> (mute, NOT tl, old, if(stray, 0, greatest(x - placed, placed - x)), r, n),
-			matchings, mutes, tellings, olds, ts, rs, names)[1] AND ` + forceReadSQL(`stray, placed`)
+	for i := range listProperties(c) {
+		chosen += fmt.Sprintf(` AND bitAnd(arraySort((m, mute, tl, old, x, r, n) -> (mute, bitAnd(tl, %d) = 0, old, if(stray, 0, greatest(x - placed, placed - x)), r, n),
+			matchings, mutes, tellings, olds, ts, rs, names)[1], %[1]d) != 0 AND %s`, 1<<i, forceReadSQL(`stray, placed`))
 	}
 	return `
 SELECT person, cell, part, exposed, changed_late OR NOT stray AND placed > ` + cutoff + ` AS late, beyond, unsigned, val, placed, stray,

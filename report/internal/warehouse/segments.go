@@ -26,8 +26,8 @@ func (r *session) findSegments(ctx context.Context) error {
 	// The query prefixes each value with a 19-digit sort key. The minimum is then the last value before the exposure,
 	// or else the first value after it.
 	err := r.exec(ctx, createTempTableSQL("xpd_segments", `
-SELECT id, person, own, treatment, version, exposed, cell, segment
-FROM (SELECT id, person, own, treatment, version, exposed, cell FROM xpd_exposed) AS x
+SELECT id, person, own, is_first, treatment, version, exposed, cell, segment
+FROM (SELECT id, person, own, is_first, treatment, version, exposed, cell FROM xpd_exposed) AS x
 ALL LEFT JOIN (
 	SELECT person, substring(min(concat(toString(if(at > exposed, 2000000000000000000 + (at - exposed), 1000000000000000000 + (exposed - at))), told)), 20) AS segment
 	FROM `+r.propertyValuesSQL()+`
@@ -52,7 +52,7 @@ ALL LEFT JOIN (
 		part = `indexOf([` + clickhouse.Quote(named...) + `], segment)`
 	}
 	r.exposed = "xpd_parts"
-	return r.exec(ctx, createTempTableSQL(r.exposed, `SELECT id, person, own, treatment, version, exposed, cell, toUInt8(`+part+`) AS part FROM xpd_segments`),
+	return r.exec(ctx, createTempTableSQL(r.exposed, `SELECT id, person, own, is_first, treatment, version, exposed, cell, toUInt8(`+part+`) AS part FROM xpd_segments`),
 		`DROP TEMPORARY TABLE xpd_segments`)
 }
 
@@ -68,9 +68,9 @@ func (r *session) numberedValues() (values []string) {
 // value) and at (the time from which the value was known).
 func (r *session) propertyValuesSQL() string {
 	cutoff, told := microsSQL(r.bounds.Until), propertySQL(r.By)+` AS told`
-	others := r.exposedEventsSQL(`isNull(order_id) AND substring(type, 1, 1) != '(' AND `+hasPropertySQL(r.By), told)
+	others := r.exposedEventsSQL(`isNull(order_id) AND substring(type, 1, 1) != '(' AND `+hasPropertySQL(r.By), told, false)
 	purchases := r.exposedEventsSQL(r.eventTypeSQL(experiment.EventPurchase, false)+` AND isNotNull(order_id)`,
-		told+`, `+hasPropertySQL(r.By)+` AS tells, materialize(toUInt8(0)) AS beyond, `+orderColumnsSQL())
+		told+`, `+hasPropertySQL(r.By)+` AS tells, materialize(toUInt8(0)) AS beyond, `+orderColumnsSQL(), false)
 	purchases += ` WHERE held_until > least(` + cutoff + `, ` + microsSQL(r.bounds.AsOf) + `)`
 	dated := `
 		SELECT person, exposed, order_name, told, sent, if(name IN (` + lateChangesSQL(purchases, `0`) + `), sent, t) AS known,
