@@ -26,7 +26,7 @@ func (r Report) Standing() Standing {
 // Answered reports whether the report has an actionable result: either a valid test shows that a treatment or the
 // control is better, or no future data can change the verdict.
 func (r Report) Answered() bool {
-	if r.SRM.Mismatch || r.Checks.hasPreExposureBias() || len(r.Edits) > 0 {
+	if r.SRM.Mismatch || r.hasUnlikeGroups() || len(r.Edits) > 0 {
 		return false
 	}
 	c, reason := r.rankByFirstGoal()
@@ -102,6 +102,8 @@ func decide(r Report) (answer, winner string, standing Standing) {
 // bias returns the reason why the report's groups are not comparable, or "" if they are.
 func (r Report) bias() string {
 	switch {
+	case r.LeftOut.IsUneven:
+		return "the exclusion of units with two treatments affects the groups unevenly"
 	case r.Checks.hasPreExposureBias():
 		return "the groups already differed before exposure"
 	case len(r.Edits) == 0:

@@ -34,10 +34,16 @@ func (b *Breakdown) Warning() string {
 
 // describeBias explains why the segments may be biased, or returns "". It warns if at least 10 % of the values
 // arrived after the exposure or with an outcome. A property that at least 99 % of the units have, such as the device, gets a warning
-// only if the treatment seems to affect its values.
+// only if the treatment seems to affect its values, and so does a property that seems to be known before the exposure.
 func (b *Breakdown) describeBias() string {
-	if b == nil || b.AfterExposure == 0 || 10*b.AfterExposure < b.Known {
+	if b == nil {
 		return ""
+	}
+	if isEarly := b.AfterExposure == 0 || 10*b.AfterExposure < b.Known; isEarly && !b.IsUneven {
+		return ""
+	} else if isEarly {
+		return fmt.Sprintf("The values of the property %s differ between the treatments, so the comparisons within segments may be biased. "+
+			"Typical causes are a sign-in after the exposure that brings the value from an account's history, and a change of the weights.", b.Property)
 	}
 	if isComplete := 100*b.Known >= 99*b.Units; isComplete && !b.IsUneven {
 		return ""

@@ -43,6 +43,9 @@ type Overlap struct {
 // hasPreExposureBias reports whether the groups already differed before exposure.
 func (c *Checks) hasPreExposureBias() bool { return c != nil && c.Before.Alarm }
 
+// hasUnlikeGroups reports whether the groups differ for another reason than their treatments.
+func (r Report) hasUnlikeGroups() bool { return r.Checks.hasPreExposureBias() || r.LeftOut.IsUneven }
+
 // Quiet returns a line of text for each check that raised no alarm.
 func (c *Checks) Quiet() (lines []string) {
 	if c == nil {

@@ -34,7 +34,7 @@ func (r Report) When() string {
 	switch o := r.Outlook; {
 	case r.StoppedAt != nil:
 		return "run has stopped"
-	case r.Standing() == Invalid || len(r.Edits) > 0 || r.Checks.hasPreExposureBias():
+	case r.Standing() == Invalid || len(r.Edits) > 0 || r.hasUnlikeGroups():
 		return "not in this run"
 	case r.lacksEvents(r.firstGoal()):
 		return "not while events are missing"
@@ -73,7 +73,7 @@ func (r Report) OutlookText(units string) (out []string) {
 	}
 	power := words.Percent(o.Power)
 	switch awaitingResult := r.StoppedAt == nil && !r.Answered(); {
-	case r.StoppedAt == nil && (len(r.Edits) > 0 || r.Checks.hasPreExposureBias()):
+	case r.StoppedAt == nil && (len(r.Edits) > 0 || r.hasUnlikeGroups()):
 		out = append(out, "More "+units+" will not make the result of this run reliable. Start a new run to get a reliable result.")
 	case !awaitingResult:
 	case r.Method.Plan != nil:

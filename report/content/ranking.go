@@ -25,7 +25,7 @@ type ranking struct {
 }
 
 func newRanking(r Report, m Metric) ranking {
-	c := ranking{metric: m, alpha: r.Alpha, canHaveWinner: r.StoppedAt != nil && len(r.Edits) == 0 && !r.Checks.hasPreExposureBias(), final: r.isFinal(m)}
+	c := ranking{metric: m, alpha: r.Alpha, canHaveWinner: r.StoppedAt != nil && len(r.Edits) == 0 && !r.hasUnlikeGroups(), final: r.isFinal(m)}
 	if r.Method.Plan != nil {
 		c.plannedAnalyses = r.Method.Plan.Looks
 	}

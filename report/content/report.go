@@ -160,6 +160,8 @@ type LeftOutUnits struct {
 	Excluded         int64 `json:"excluded"`                         // Units that were excluded manually, such as staff.
 	// Only in a holdout report: the IDs of any unit type that were erased since the start of the time range. Their group is unknown.
 	Erased int64 `json:"erased,omitempty"`
+	// The treatments lose different shares of their units as conflicting, which biases the results. Request conflicting=true instead.
+	IsUneven bool `json:"uneven,omitempty"`
 }
 
 // SRM is the sample ratio mismatch check. It tests the numbers of assigned and exposed units against the weights that

@@ -38,6 +38,9 @@ type Gist struct {
 	When    string  `json:"when"`             // When a verdict is expected, in plain language.
 	Days    int     `json:"days,omitempty"`   // The days until a verdict is expected.
 
+	// The interim analysis that the answer and the change come from. Absent if they cover all data up to the watermark.
+	Look int `json:"look,omitempty"`
+
 	Troubles  []string `json:"troubles,omitempty"`  // A short phrase for each problem that needs attention.
 	Overlaps  []string `json:"overlaps,omitempty"`  // The experiments that share units with this one.
 	Disturbed []string `json:"disturbed,omitempty"` // The overlapping experiments that interact with this one.
@@ -55,6 +58,9 @@ func (r Report) Gist() Gist {
 	g := Gist{
 		Experiment: r.Experiment, Version: r.Version, At: r.Watermark, GeneratedAt: r.GeneratedAt, NewerDataAt: r.NewerDataAt,
 		Answer: r.Answer, Outcome: OutcomeOpen, Units: r.Exposed(), When: r.When(), Troubles: r.problems(),
+	}
+	if p := r.Method.Plan; p != nil && p.Shown == AnalysisInterim {
+		g.Look = p.Look
 	}
 	if r.Outlook != nil {
 		g.Days = r.Outlook.Days
@@ -84,7 +90,7 @@ func (r Report) Gist() Gist {
 		scale := c.metric.Scale(r.Method)
 		g.Metric, g.Change = c.metric.Metric, scale.Change(scale.Effect(difference, lift).Estimate.Value)
 	}
-	if r.SRM.Mismatch || r.Checks.hasPreExposureBias() || len(r.Edits) > 0 || r.lacksEvents(r.firstGoal()) {
+	if r.SRM.Mismatch || r.hasUnlikeGroups() || len(r.Edits) > 0 || r.lacksEvents(r.firstGoal()) {
 		g.Outcome, g.Change = OutcomeUntrusted, ""
 	}
 	return g
@@ -100,6 +106,7 @@ func (r Report) problems() (out []string) {
 	addIf(r.VerdictChange != nil, "verdict changed")
 	addIf(r.SRM.Mismatch, "sample ratio mismatch (SRM)")
 	addIf(r.Checks.hasPreExposureBias(), "pre-experiment imbalance")
+	addIf(r.LeftOut.IsUneven, "uneven exclusions")
 	addIf(r.Missing != nil, "needs removed events")
 	addIf(len(r.Edits) > 0, "edited during the run")
 	addIf(r.Checks.interactionCaveat() != "", "interacts with another experiment")

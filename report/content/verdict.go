@@ -92,7 +92,7 @@ func (r Report) Find(m Metric, c Comparison) Finding {
 	effect, _, _ := c.Shown(r.Method)
 	isTolerated := m.DefinedAs != nil && m.DefinedAs.Guardrail && m.isWithinMargin(c, r.Method)
 	switch {
-	case r.SRM.Mismatch || r.Checks.hasPreExposureBias() || r.lacksEvents(&m):
+	case r.SRM.Mismatch || r.hasUnlikeGroups() || r.lacksEvents(&m):
 		return Untrusted
 	case c.Withheld == NotYet || r.Method.FixedHorizon && r.StoppedAt == nil:
 		return Waiting

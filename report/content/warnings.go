@@ -40,6 +40,11 @@ func Warn(r Report) []string {
 	if outOfRange != nil {
 		out = append(out, strings.Join(outOfRange, ", ")+": "+OutlierAdvice+".")
 	}
+	if r.LeftOut.IsUneven {
+		out = append(out, "Some groups lose a much larger share of their units than others, because units that were seen in two treatments are excluded. "+
+			"This happens with uneven weights if users have several devices. For a valid result, use xpd report --conflicting, which counts "+
+			"those units in their first treatment.")
+	}
 	if n := r.LeftOut.Overridden; n > r.Exposed() {
 		out = append(out, fmt.Sprintf("Most units (%s) were shown the parameter value of another experiment and are excluded. Put both experiments in one layer. "+
 			"If the other experiment is reverted, it holds these units until you remove its position from the flag. "+

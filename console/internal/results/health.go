@@ -46,6 +46,9 @@ func (out *Result) Checks() []HealthCheck {
 			checks = append(checks, interactionCheck(*c))
 		}
 	}
+	if r.LeftOut.IsUneven {
+		checks = append(checks, HealthCheck{"Excluded units", checkOutcome(true, true), "The exclusion of units with two treatments affects the groups unevenly."})
+	}
 	edits := HealthCheck{"Edits during the run", checkOutcome(true, len(r.Edits) > 0), "No edit has biased the results."}
 	if len(r.Edits) > 0 {
 		edits.Text = "The results may be biased by " + words.CountNoun(len(r.Edits), "edit") + "."

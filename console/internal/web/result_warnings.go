@@ -1,6 +1,7 @@
 package web
 
 import (
+	"fmt"
 	"regexp"
 	"slices"
 	"strings"
@@ -19,6 +20,10 @@ func FindMissingInReport(r content.Report) MissingEvents {
 	if r.SRM.Mismatch || strings.HasPrefix(r.Answer, "Unreliable result: ") {
 		bias, _, _ := strings.Cut(r.Answer, ". ")
 		warnings = append(warnings, bias+".")
+	}
+	if p := r.Method.Plan; p != nil && p.Shown == content.AnalysisInterim && p.At != nil && len(r.Segments)+len(r.Days) == 0 {
+		warnings = append(warnings, fmt.Sprintf("The goal metrics show interim analysis %d of %d, which covers the units exposed by %s and omits later data.",
+			p.Look, p.Looks, p.At.UTC().Format("2006-01-02 15:04 MST")))
 	}
 	if warning := r.Breakdown.Warning(); warning != "" {
 		warnings = append(warnings, warning)

@@ -21,6 +21,7 @@ func (d *Design) Fill(ctx context.Context, s Source, interim Interim, settings c
 		return err
 	}
 	out.Treatments, out.LeftOut = d.countTreatments(counts), excludedUnits(counts)
+	out.LeftOut.IsUneven = hasUnevenConflicts(d.e.Treatments, counts)
 	if out.SRM, err = checkSRM(d.e.Treatments, counts, d.weights); err != nil {
 		return err
 	}

@@ -1,34 +1,77 @@
 package analysis
 
 import (
+	"math"
+	"slices"
+
+	"gonum.org/v1/gonum/floats"
 	"gonum.org/v1/gonum/stat/distuv"
 
+	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/report/content"
 )
 
-// unevenLevel is the p-value below which the segments depend on the treatment.
+// unevenLevel is the p-value below which the segments or the exclusions depend on the treatment.
 const unevenLevel = 0.001
 
-// isUneven runs Pearson's chi-square test of the independence of the units' segments and treatments.
+// isUneven reports whether the units' segments depend on their treatments.
 func isUneven(segments []content.Segment) bool {
-	bySegment, byTreatment, total := map[int]float64{}, map[int]float64{}, 0.0
+	table := make([][]float64, len(segments))
 	for i, s := range segments {
-		for j, t := range s.Treatments {
-			if units := float64(t.Exposed); units > 0 {
-				bySegment[i], byTreatment[j], total = bySegment[i]+units, byTreatment[j]+units, total+units
-			}
+		for _, t := range s.Treatments {
+			table[i] = append(table[i], float64(t.Exposed))
 		}
 	}
-	if len(bySegment) < 2 || len(byTreatment) < 2 {
+	return testIndependence(table) < unevenLevel
+}
+
+// hasUnevenConflicts reports whether the exclusion of the units with two treatments biases the comparisons. With uneven weights, a user's
+// second device gets another treatment more often if the first device had the smaller treatment, so that group loses more of its active users.
+//
+// The excluded shares must differ significantly, and by enough to matter: if the excluded units differ from the others by one standard
+// deviation, the bias must reach half a standard error.
+func hasUnevenConflicts(treatments []experiment.Treatment, counts []Count) bool {
+	var kept, excluded, shares []float64
+	for _, t := range treatments {
+		var own Count
+		for _, c := range counts {
+			if c.Treatment == t.No {
+				own.Assigned, own.Conflicting = own.Assigned+c.Assigned, own.Conflicting+c.Conflicting
+			}
+		}
+		if own.Assigned >= minUnitsPerArm {
+			kept, excluded = append(kept, float64(own.Assigned)), append(excluded, float64(own.Conflicting))
+			shares = append(shares, float64(own.Conflicting)/float64(own.Assigned+own.Conflicting))
+		}
+	}
+	if len(shares) < 2 {
 		return false
 	}
-	statistic := 0.0
-	for i, s := range segments {
-		for j, t := range s.Treatments {
-			if expected := bySegment[i] * byTreatment[j] / total; expected > 0 {
-				statistic += (float64(t.Exposed) - expected) * (float64(t.Exposed) - expected) / expected
+	const minExcluded = 10 // The test is unreliable with fewer units.
+	canMatter := floats.Sum(excluded) >= minExcluded && (slices.Max(shares)-slices.Min(shares))*math.Sqrt(slices.Min(kept)) >= 0.5
+	return canMatter && testIndependence([][]float64{kept, excluded}) < unevenLevel
+}
+
+// testIndependence returns the p-value of Pearson's chi-square test for a contingency table. It ignores empty rows and columns.
+func testIndependence(table [][]float64) float64 {
+	byRow, byColumn, total := map[int]float64{}, map[int]float64{}, 0.0
+	for i, row := range table {
+		for j, units := range row {
+			if units > 0 {
+				byRow[i], byColumn[j], total = byRow[i]+units, byColumn[j]+units, total+units
 			}
 		}
 	}
-	return distuv.ChiSquared{K: float64((len(bySegment) - 1) * (len(byTreatment) - 1))}.Survival(statistic) < unevenLevel
+	if len(byRow) < 2 || len(byColumn) < 2 {
+		return 1
+	}
+	statistic := 0.0
+	for i, row := range table {
+		for j, units := range row {
+			if expected := byRow[i] * byColumn[j] / total; expected > 0 {
+				statistic += (units - expected) * (units - expected) / expected
+			}
+		}
+	}
+	return distuv.ChiSquared{K: float64((len(byRow) - 1) * (len(byColumn) - 1))}.Survival(statistic)
 }

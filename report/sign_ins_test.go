@@ -1,0 +1,105 @@
+package report_test
+
+import (
+	"fmt"
+	"math"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/testkit"
+	"github.com/xpd-platform/xpd/report"
+	"github.com/xpd-platform/xpd/report/content"
+)
+
+// All visitors have an account with the same history, and only those who buy sign in.
+func TestSignIns_atTheCheckout(t *testing.T) {
+	t.Parallel()
+	withCUPED := func(d *experiment.Definition) {
+		d.Metrics = []experiment.Metric{{Key: "sales", Kind: experiment.MetricSales, Event: "purchase", BaselineDays: 14}}
+	}
+	runOnBothEngines(t, withCUPED, func(s *story) {
+		s.runStore(s.t)
+		var events []experiment.Event
+		for treatment, buyers := range map[string]int{"a": 10, "b": 50} {
+			for i, id := range s.exposeNewUnits(treatment, 100) {
+				events = append(events, withTier(purchase("account "+id, s.now().Add(-48*time.Hour), 100, "EUR"), "gold"))
+				if i%2 == 0 { // The visitor's own history is the same in both treatments.
+					events = append(events, purchase(id, s.now().Add(-24*time.Hour), 100, "EUR"))
+				}
+				if i < buyers {
+					events = append(events, purchase("account "+id, s.now().Add(time.Minute), 100, "EUR"))
+					s.mergeIdentities(s.t, id, "account "+id)
+				}
+			}
+		}
+		s.importEvents(s.t, events...)
+		s.advanceClock(time.Hour)
+		r := testkit.Must(s.ReportWith(s.t.Context(), "button", report.Settings{By: "tier"}))(s.t)
+		if c := r.Metrics[0].Results[1].Comparison; c.Adjusted != nil && math.Abs(c.Adjusted.Difference.Estimate.Value-40) > 1e-9 || r.Checks.Before.Alarm {
+			s.t.Errorf("the adjusted comparison is %+v and the balance check is %+v, want the difference 40 and no alarm", c.Adjusted, r.Checks.Before)
+		}
+		if got := strings.Join(r.Warnings, " "); !strings.Contains(got, "The values of the property tier differ between the treatments") {
+			s.t.Errorf("the warnings do not mention the breakdown: %s", got)
+		}
+	})
+}
+
+func TestSignIns_onTwoDevices(t *testing.T) {
+	t.Parallel()
+	for name, tt := range map[string]struct {
+		a, b     int
+		isUneven bool
+	}{"equal weights": {500, 500, false}, "uneven weights": {900, 100, true}} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := newStory(t, func(d *experiment.Definition) { d.Treatments[0].Weight, d.Treatments[1].Weight = tt.a/100, tt.b/100 })
+			s.runStore(t)
+			a, b := s.exposeNewUnits("a", tt.a), s.exposeNewUnits("b", tt.b)
+			s.advanceClock(time.Hour)
+			// Each group has as many second devices in the other treatment as the other group.
+			for treatment, phones := range map[string][]string{"b": a, "a": b} {
+				for i, laptop := range s.exposeNewUnits(treatment, 15) {
+					s.mergeIdentities(t, laptop, phones[i])
+				}
+			}
+			r := s.readCurrentReport()
+			if r.LeftOut.IsUneven != tt.isUneven || strings.HasPrefix(r.Answer, "Unreliable result: the exclusion") != tt.isUneven && r.Metrics[0].Problem == "" {
+				t.Errorf("the report excludes %+v and answers %q", r.LeftOut, r.Answer)
+			}
+			if got := r.Gist().Outcome == content.OutcomeUntrusted; got != tt.isUneven {
+				t.Errorf("the summary is %+v", r.Gist())
+			}
+			if r = testkit.Must(s.ReportWith(t.Context(), "button", report.Settings{Conflicting: true}))(t); r.LeftOut.IsUneven {
+				t.Error("the report with the conflicting units has uneven exclusions")
+			}
+		})
+	}
+}
+
+func TestSignIns_thatChangeTheHoldoutGroup(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	f.runStore(t)
+	testkit.Must(f.PutDomain(t.Context(), experiment.Domain{Key: experiment.EveryoneDomain, Holdout: 5000}, 0))(t)
+	var events []experiment.Event
+	for i := range 60 {
+		events = append(events, newRoundsEvent(fmt.Sprint("account", i), time.Now(), 1))
+		f.mergeIdentities(t, fmt.Sprint("visitor", i), fmt.Sprint("account", i))
+	}
+	f.importEvents(t, events...)
+	for _, wantEdits := range []int{0, 1} { // At first, the anonymous IDs have no events in the time range.
+		for _, f := range []fixture{f, f.withEngine(t)} {
+			r := testkit.Must(f.Holdout(t.Context(), content.HoldoutQuery{Domain: experiment.EveryoneDomain, Afresh: true}))(t)
+			if len(r.Edits) != wantEdits || wantEdits > 0 && !strings.Contains(r.Edits[0].What, "changed groups when they signed in") {
+				t.Errorf("%s lists the edits %+v, want %d", r.Engine, r.Edits, wantEdits)
+			}
+		}
+		events = nil
+		for i := range 60 {
+			events = append(events, newRoundsEvent(fmt.Sprint("visitor", i), time.Now(), 1))
+		}
+		f.importEvents(t, events...)
+	}
+}
