@@ -15,6 +15,7 @@ import (
 
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/experiment/wire"
+	"github.com/xpd-platform/xpd/internal/eventfields"
 )
 
 const (
@@ -179,18 +180,12 @@ func (r *Recorder) Record(e Event) error {
 
 // checkEvent validates e locally, with the rules that the service applies.
 func checkEvent(e Event, now time.Time) error {
-	id, err := experiment.ParseEventID(e.ID)
+	decoded, err := eventfields.Decode(e)
 	if err != nil {
 		return err
 	}
-	unit, err := experiment.AdmitUnit(e.Unit.Type, e.Unit.ID)
-	if err != nil {
-		return err
-	}
-	return experiment.Event{
-		ID: id, Unit: unit, Type: e.Type, OccurredAt: e.OccurredAt, Value: e.Value,
-		ItemsTotal: e.ItemsTotal, Discounts: e.Discounts, Currency: e.Currency, Order: e.OrderID, CreatedAt: e.CreatedAt,
-	}.Validate(now)
+	decoded.Properties = nil // The service drops an invalid property, and keeps its event.
+	return decoded.Validate(now)
 }
 
 // Expose queues an exposure of u to the given treatments at the current time, and returns immediately. It is safe to

@@ -20,6 +20,8 @@ import (
 	"slices"
 	"strconv"
 	"time"
+
+	"github.com/xpd-platform/xpd/internal/eventfields"
 )
 
 // Place is an offset in the stream of row changes. The position counts changes. A new generation begins with the
@@ -81,10 +83,22 @@ func Tables() []*Table {
 		newTable("assignments", unit, run, experiment, no, Column{"treatment_no", Integer}, Column{"treatment", Text}, version, Column{"assigned_at", Time}, imported),
 		newTable("exposures", unit, run, experiment, no, Column{"exposed_at", Time}, imported),
 		newTable("conflicts", unit, run, experiment, no, Column{"overridden", Bool}, imported),
-		newTable("events", Column{"event_id", Text}, unit, Column{"type", Text}, Column{"occurred_at", Time}, Column{"received_at", Time},
-			Column{"value", Float}, Column{"items_total", Integer}, Column{"discounts", Integer}, Column{"currency", Text}, Column{"order_id", Text},
-			Column{"properties", JSON}, Column{"sender", Integer}, Column{"created_at", Time}, Column{"valid_from", Time}, Column{"valid_until", Time}),
+		newTable("events", listEventColumns()...),
 	}
+}
+
+func listEventColumns() (columns []Column) {
+	types := map[eventfields.Type]Type{
+		eventfields.UUID: Text, eventfields.Text: Text, eventfields.Time: Time, eventfields.JSON: JSON,
+		eventfields.SmallInteger: Integer, eventfields.Integer: Integer, eventfields.Float: Float,
+	}
+	for _, f := range eventfields.All() {
+		if f.Name == "id" {
+			f.Name = "event_id"
+		}
+		columns = append(columns, Column{f.Name, types[f.Type]})
+	}
+	return columns
 }
 
 // Record is a version of a row.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/eventfields"
 )
 
 // store adapts a Service to httpapi.UnitStore. The handlers have already validated all arguments.
@@ -94,10 +95,8 @@ func (s store) Record(_ context.Context, events []experiment.Event) ([]experimen
 			continue
 		}
 		s.recorded[e.ID], out[i].Outcome = true, experiment.EventAccepted
-		s.events = append(s.events, client.Event{
-			ID: e.ID.String(), Unit: client.Unit(e.Unit), Type: e.Type, OccurredAt: e.OccurredAt, Value: e.Value,
-			ItemsTotal: e.ItemsTotal, Discounts: e.Discounts, Currency: e.Currency, OrderID: e.Order, Properties: e.Properties,
-		})
+		e.CreatedAt = time.Time{} // Tests compare the events with those that they have sent, before an SDK stamped them.
+		s.events = append(s.events, eventfields.Encode(e))
 	}
 	return out, nil
 }

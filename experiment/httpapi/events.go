@@ -12,6 +12,7 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/experiment/internal/clientinput"
 	"github.com/xpd-platform/xpd/experiment/wire"
+	"github.com/xpd-platform/xpd/internal/eventfields"
 	"github.com/xpd-platform/xpd/internal/problem"
 )
 
@@ -41,11 +42,8 @@ type eventInput struct {
 }
 
 func encodeEvent(e experiment.Event) wire.Event {
-	return wire.Event{
-		ID: e.ID.String(), Type: e.Type, OccurredAt: e.OccurredAt.UTC(), Value: e.Value,
-		ItemsTotal: e.ItemsTotal, Discounts: e.Discounts, Currency: e.Currency, OrderID: e.Order, Properties: e.Properties,
-		CreatedAt: e.CreatedAt.UTC(),
-	}
+	e.OccurredAt, e.CreatedAt = e.OccurredAt.UTC(), e.CreatedAt.UTC()
+	return eventfields.Encode(e)
 }
 
 // countResults fills in the totals of resp from the results of its events.

@@ -9,6 +9,7 @@ import (
 	"github.com/jackc/pgx/v5/pgtype/zeronull"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/experiment/pgstore/internal/tables"
 )
 
 // exportPage is the number of rows per query. It is small enough that a page is cheap to repeat after a failover and
@@ -55,14 +56,16 @@ func (s *Store) ExportAssignments(ctx context.Context, key string, write func([]
 	})
 }
 
-const exportEventsSQL = `
-SELECT e.id, coalesce(u.type, ''), coalesce(u.id, ''), e.type, e.occurred_at, e.received_at, e.value, e.items_total, e.discounts,
-	coalesce(e.currency, ''), coalesce(e.order_id, ''), e.properties, coalesce(e.sender, 0), e.created_at, e.valid_from
+func exportEventsSQL() string {
+	return `
+SELECT e.id, coalesce(u.type, ''), coalesce(u.id, ''), e.type, e.occurred_at, e.received_at, coalesce(e.sender, 0), e.created_at, e.valid_from,
+	` + tables.PlainColumnsSQL("e.") + `
 FROM event e
 LEFT JOIN unit u ON u.key = e.unit_key
 WHERE e.id > $1 AND ($2 = '' OR e.type = $2) AND e.occurred_at >= $3 AND e.occurred_at < $4
 ORDER BY e.id
 LIMIT $5`
+}
 
 // ExportEvents passes the events that match f to write, page by page. Every such event that was stored before the call
 // appears exactly once.
@@ -73,15 +76,16 @@ func (s *Store) ExportEvents(ctx context.Context, f experiment.EventFilter, writ
 	var last [16]byte
 	return exportPages(ctx, s, write, func(ctx context.Context, c *pgx.Conn) (page []experiment.EventRow, next func(), err error) {
 		at := last
-		rows, err := c.Query(ctx, exportEventsSQL, last, f.Type, f.From, f.To, exportPage)
+		rows, err := c.Query(ctx, exportEventsSQL(), last, f.Type, f.From, f.To, exportPage)
 		if err != nil {
 			return nil, nil, err
 		}
 		page, err = pgx.CollectRows(rows, func(r pgx.CollectableRow) (experiment.EventRow, error) {
 			var e experiment.EventRow
-			err := r.Scan(&at, &e.Unit.Type, &e.Unit.ID, &e.Type, &e.OccurredAt, &e.ReceivedAt,
-				&e.Value, &e.ItemsTotal, &e.Discounts, &e.Currency, &e.Order, &e.Properties, &e.Sender,
-				(*zeronull.Timestamptz)(&e.CreatedAt), (*zeronull.Timestamptz)(&e.ChangedAt))
+			err := r.Scan(tables.AppendPlainTargets([]any{
+				&at, &e.Unit.Type, &e.Unit.ID, &e.Type, &e.OccurredAt, &e.ReceivedAt, &e.Sender,
+				(*zeronull.Timestamptz)(&e.CreatedAt), (*zeronull.Timestamptz)(&e.ChangedAt),
+			}, &e.Event)...)
 			e.ID = at
 			return e, err
 		})

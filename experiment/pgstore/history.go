@@ -30,13 +30,14 @@ LEFT JOIN exposure e ON e.unit_key = a.unit_key AND e.run_id = a.run_id
 WHERE a.unit_key = $1
 ORDER BY a.assigned_at DESC, x.key, r.no`
 
-const eventsOfSQL = `
-SELECT id, type, occurred_at, value, items_total, discounts, coalesce(currency, ''), coalesce(order_id, ''), properties, coalesce(sender, 0), received_at,
-	created_at, valid_from
+func eventsOfSQL() string {
+	return `
+SELECT id, type, occurred_at, coalesce(sender, 0), received_at, created_at, valid_from, ` + tables.PlainColumnsSQL("") + `
 FROM event
 WHERE unit_key = $1
 ORDER BY occurred_at DESC, id
 LIMIT $2`
+}
 
 const exclusionOfSQL = `SELECT reason FROM exclusion WHERE unit_key = $1`
 
@@ -108,7 +109,7 @@ func queueHistory(b *pgx.Batch, u experiment.Unit, maxEvents int, h *experiment.
 		h.Assignments = append(h.Assignments, found...)
 		return err
 	})
-	b.Queue(eventsOfSQL, key, maxEvents+1).Query(func(r pgx.Rows) error {
+	b.Queue(eventsOfSQL(), key, maxEvents+1).Query(func(r pgx.Rows) error {
 		found, err := pgx.CollectRows(r, func(r pgx.CollectableRow) (experiment.Event, error) { return scanEvent(r, u, h) })
 		h.Events = append(h.Events, found...)
 		return err
@@ -136,8 +137,9 @@ func scanEvent(r pgx.CollectableRow, u experiment.Unit, h *experiment.History) (
 	e := experiment.Event{Unit: u}
 	var id [16]byte
 	var received time.Time
-	err := r.Scan(&id, &e.Type, &e.OccurredAt, &e.Value, &e.ItemsTotal, &e.Discounts, &e.Currency, &e.Order, &e.Properties, &e.Sender, &received,
-		(*zeronull.Timestamptz)(&e.CreatedAt), (*zeronull.Timestamptz)(&e.ChangedAt))
+	err := r.Scan(tables.AppendPlainTargets([]any{
+		&id, &e.Type, &e.OccurredAt, &e.Sender, &received, (*zeronull.Timestamptz)(&e.CreatedAt), (*zeronull.Timestamptz)(&e.ChangedAt),
+	}, &e)...)
 	e.ID, e.OccurredAt, e.CreatedAt, e.ChangedAt = id, e.OccurredAt.UTC(), e.CreatedAt.UTC(), e.ChangedAt.UTC()
 	if e.Order != "" {
 		if h.Received == nil {

@@ -18,7 +18,7 @@ import (
 // prepares on first use. A database that migrations.Apply has not migrated yet is not an error.
 func Prepare(ctx context.Context, c *pgx.Conn) error {
 	var prepared []*pgconn.StatementDescription
-	for _, sql := range slices.Concat(readingSQL(), writingSQL(), []string{assignmentsOfSQL, eventsOfSQL, exclusionOfSQL, mergedIDsSQL, attributesOfSQL}) {
+	for _, sql := range slices.Concat(readingSQL(), writingSQL(), []string{assignmentsOfSQL, eventsOfSQL(), exclusionOfSQL, mergedIDsSQL, attributesOfSQL}) {
 		s, err := c.Prepare(ctx, sql, sql)
 		if tables.HasCode(err, pgerrcode.UndefinedTable, pgerrcode.UndefinedFunction, pgerrcode.UndefinedColumn) {
 			return nil

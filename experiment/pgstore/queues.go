@@ -56,7 +56,7 @@ func writingSQL() []string {
 	return []string{
 		tables.GenericPlanSQL, tables.ByKeySQL, tryShareSQL, insertUnknownUnitsSQL, insertOptimisticSQL, uncachedDoneSQL,
 		tables.CheckDefinitionsSQL, tables.InsertUnitsSQL, insertAssignmentsSQL, tables.AwaitStandbysSQL, readAssignmentsSQL,
-		insertExposuresSQL, tables.AwaitStandbysIfUnwrittenSQL, readExposuresSQL, readOwnExposuresSQL, tables.InsertEventsSQL, readOwnEventsSQL, replaceEventsSQL,
+		insertExposuresSQL, tables.AwaitStandbysIfUnwrittenSQL, readExposuresSQL, readOwnExposuresSQL, tables.InsertEventsSQL, readOwnEventsSQL, replaceEventsSQL(),
 		insertOverriddenSQL, shareIdentitiesSQL, changedIdentitiesSQL, insertIfUnchangedSQL,
 		tables.ShareErasuresSQL, tables.FindErasedSQL, lockIfEarlySQL, keepEarlyExposuresSQL,
 		tables.InsertEventUnitsSQL, tables.KeepEarliestEventsSQL,

@@ -28,7 +28,7 @@ func (s *Store) Record(ctx context.Context, events []experiment.Event) ([]experi
 	return results, nil
 }
 
-const replaceEventsSQL = tables.ReplaceEventsSQL + ` RETURNING old.id`
+func replaceEventsSQL() string { return tables.ReplaceEventsSQL + ` RETURNING old.id` }
 
 // readOwnEventsSQL finds the events that an earlier attempt of the same insert has stored, by their arrival time. A retry can
 // then still report these events as accepted.
@@ -68,7 +68,7 @@ func (s *Store) flushEvents(ctx context.Context, batches []tables.EventBatch) ([
 		b = pgx.Batch{}
 		b.Queue(tables.ByKeySQL)
 		b.Queue(tables.ShareErasuresSQL)
-		b.Queue(replaceEventsSQL, columns.Args()...).Query(accept)
+		b.Queue(replaceEventsSQL(), columns.Args()...).Query(accept)
 		b.Queue(tables.KeepEarliestEventsSQL, columns.Args()...)
 		return c.SendBatch(ctx, &b).Close()
 	})

@@ -26,7 +26,7 @@ var dependencyOrder = []string{
 
 // purePackages lists the domain packages. They may import each other, gonum, and standard packages without side effects.
 var purePackages = []string{
-	"experiment", "experiment/flags", "experiment/internal/bucketing", "experiment/internal/clientinput", "experiment/internal/impact", "experiment/wire", "failover", "failover/explain", "failover/wire", "internal/backoff", "internal/connbudget", "internal/finding", "internal/numbering", "internal/property", "internal/student", "internal/words", "notify", "pgcluster", "pipeline", "stats", "stats/figure",
+	"experiment", "experiment/flags", "experiment/internal/bucketing", "experiment/internal/clientinput", "experiment/internal/impact", "experiment/wire", "failover", "failover/explain", "failover/wire", "internal/backoff", "internal/connbudget", "internal/eventfields", "internal/finding", "internal/numbering", "internal/property", "internal/student", "internal/words", "notify", "pgcluster", "pipeline", "stats", "stats/figure",
 	"tuning", "tuning/activity", "tuning/checks", "tuning/internal/redundant", "tuning/queries", "simulation/oracle", "simulation/world",
 	"report/content", "report/internal/analysis", "report/internal/power", "report/internal/robust", "internal/sheet", "recommend",
 	"feed/wire", "recommend/wire", "pgcluster/spec",
@@ -176,7 +176,12 @@ func checkImport(from, imp string) string {
 }
 
 // dependencyRank returns the index in dependencyOrder of a package's top-level directory, or -1 if it is not listed.
-func dependencyRank(dir string) int { return slices.Index(dependencyOrder, topLevelDir(dir)) }
+func dependencyRank(dir string) int {
+	if dir == "internal/eventfields" { // This package belongs to experiment, but later directories import it too.
+		dir = "experiment"
+	}
+	return slices.Index(dependencyOrder, topLevelDir(dir))
+}
 
 func isPure(dir string) bool { return slices.Contains(purePackages, dir) }
 

@@ -7,6 +7,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/xpd-platform/xpd/internal/eventfields"
 	"github.com/xpd-platform/xpd/pipeline"
 )
 
@@ -50,11 +51,7 @@ func sources() []source {
 		},
 		"exposures": {pgTable: "exposure", key: keyRun, columns: runColumns + `r.exposed_at, r.imported_at`, joins: joinRun, storedAt: `greatest(r.exposed_at, r.imported_at)`},
 		"conflicts": {pgTable: "assignment_conflict", key: keyRun, columns: runColumns + `r.overridden, r.imported_at`, joins: joinRun},
-		"events": {
-			pgTable: "event", key: `r.id::text`, storedAt: `greatest(r.received_at, r.occurred_at)`,
-			columns: `r.id::text, r.unit_key::text, r.type, r.occurred_at, r.received_at, r.value, r.items_total, r.discounts, r.currency::text, r.order_id,
-				r.properties::text, r.sender::int8, r.created_at, r.valid_from, r.valid_until`,
-		},
+		"events":    {pgTable: "event", key: `r.id::text`, storedAt: `greatest(r.received_at, r.occurred_at)`, columns: eventColumnsSQL()},
 	}
 	var result []source
 	for _, t := range pipeline.Tables() {
@@ -63,6 +60,15 @@ func sources() []source {
 		result = append(result, s)
 	}
 	return result
+}
+
+// eventColumnsSQL selects the fields of the event r, with the types that records have.
+func eventColumnsSQL() string {
+	casts := map[eventfields.Type]string{
+		eventfields.UUID: "::text", eventfields.Text: "::text", eventfields.JSON: "::text", eventfields.SmallInteger: "::int8",
+		eventfields.Integer: "", eventfields.Float: "", eventfields.Time: "",
+	}
+	return eventfields.Join(eventfields.All(), func(f eventfields.Field) string { return "r." + f.Name + casts[f.Type] })
 }
 
 // changesSQL selects the changes of generation $1 with positions in ($2, $3]. Up to position $4, it selects only

@@ -38,23 +38,28 @@ const (
 	// and $2 is the first block of the next part.
 	inPartSQL = `e.ctid >= $1::text::tid AND e.ctid < $2::text::tid`
 
-	// propertiesSQL adds the event's sender (experiment.Sender), creation stamp and validity to its properties, under names that no real property
-	// can have. This keeps files and checksums compatible with earlier releases.
-	propertiesSQL = `CASE WHEN num_nonnulls(e.sender, e.created_at, e.valid_from, e.valid_until) = 0 THEN e.properties ELSE coalesce(e.properties, '{}') ||
-		jsonb_strip_nulls(jsonb_build_object('(sender)', e.sender, '(created_at)', to_char(e.created_at` + asTextSQL + `),
-			'(valid_from)', to_char(e.valid_from` + asTextSQL + `), '(valid_until)', to_char(e.valid_until` + asTextSQL + `))) END`
+	// tallySQL counts the events and adds up their hashes modulo 2^60, which gives a month's checksum.
+	tallySQL = `count(*), mod(sum(hash), 1152921504606846976)::bigint`
 
+	// addMovedSQL adds counts and checksums to moved_month, the table of archived months. It updates only the months for which
+	// Prepare allowed the removal (the column opened) within the interval $4. For each, it returns whether the preparation is up to date.
+	addMovedSQL = `
+UPDATE moved_month m SET events = m.events + moved.events, checksum = (m.checksum + moved.checksum) & (1::bigint << 60) - 1
+FROM unnest($1::text[], $2::bigint[], $3::bigint[]) moved (month, events, checksum)
+WHERE m.month = moved.month AND m.opened > now() - $4::text::interval
+RETURNING m.prepared_for IS NOT DISTINCT FROM ` + revisionSQL
+)
+
+//nolint:gochecknoglobals // These statements are built once from the list of fields.
+var (
 	// eventColumnsSQL selects the columns of months.Row that follow the event ID and the unit.
 	eventColumnsSQL = `e.type,
 		to_char(e.occurred_at` + asTextSQL + `), to_char(e.received_at` + asTextSQL + `),
 		coalesce(e.value::text, ''), coalesce(e.items_total::text, ''), coalesce(e.discounts::text, ''), coalesce(e.currency::text, ''),
-		coalesce(e.order_id, ''), coalesce(` + propertiesSQL + `::text, ''), e.unit_key::text`
+		coalesce(e.order_id, ''), coalesce(` + propertiesSQL() + `::text, ''), e.unit_key::text`
 
 	// hashSQL computes the same checksum as months.Of.
 	hashSQL = `('x' || left(encode(sha256(convert_to(array_to_string(ARRAY[e.id::text, ` + eventColumnsSQL + `], E'\t'), 'UTF8')), 'hex'), 15))::bit(60)::bigint`
-
-	// tallySQL counts the events and adds up their hashes modulo 2^60, which gives a month's checksum.
-	tallySQL = `count(*), mod(sum(hash), 1152921504606846976)::bigint`
 
 	sumsOfPartSQL = `
 SELECT month, ` + tallySQL + `
@@ -74,14 +79,6 @@ WITH removed AS (
 	RETURNING ` + monthSQL + ` AS month, ` + hashSQL + ` AS hash, e.*
 ), ` + gaps.RecordSQL + `
 SELECT month, ` + tallySQL + ` FROM removed GROUP BY month ORDER BY month`
-
-	// addMovedSQL adds counts and checksums to moved_month, the table of archived months. It updates only the months for which
-	// Prepare allowed the removal (the column opened) within the interval $4. For each, it returns whether the preparation is up to date.
-	addMovedSQL = `
-UPDATE moved_month m SET events = m.events + moved.events, checksum = (m.checksum + moved.checksum) & (1::bigint << 60) - 1
-FROM unnest($1::text[], $2::bigint[], $3::bigint[]) moved (month, events, checksum)
-WHERE m.month = moved.month AND m.opened > now() - $4::text::interval
-RETURNING m.prepared_for IS NOT DISTINCT FROM ` + revisionSQL
 )
 
 // partBounds returns the arguments of inPartSQL for a part, which is a range of partBlocks blocks of the event table.

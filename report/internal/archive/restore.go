@@ -14,19 +14,20 @@ import (
 
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/experiment/pgstore"
+	"github.com/xpd-platform/xpd/internal/eventfields"
 	"github.com/xpd-platform/xpd/internal/inputs"
 	"github.com/xpd-platform/xpd/internal/pgtx"
 	"github.com/xpd-platform/xpd/report/internal/gaps"
 	"github.com/xpd-platform/xpd/report/months"
 )
 
-const (
-	// restoreSQL restores the rows in the JSON array $1. For each event, it returns the row's index, whether the event was already
-	// stored, whether its user is erased, and whether the statement has changed anything for the event.
-	//
-	// A row that was stored before its unit's erasure is skipped. An event that was imported again after its removal is replaced
-	// with the archived original while its month is incomplete, but stays void or anonymous.
-	restoreSQL = `
+// restoreSQL restores the rows in the JSON array $1. For each event, it returns the row's index, whether the event was already
+// stored, whether its user is erased, and whether the statement has changed anything for the event.
+//
+// A row that was stored before its unit's erasure is skipped. An event that was imported again after its removal is replaced
+// with the archived original while its month is incomplete, but stays void or anonymous.
+func restoreSQL() string {
+	return `
 WITH parsed AS (
 	SELECT DISTINCT ON (id) no, (r ->> 0)::uuid AS id, r ->> 1 AS unit_type, r ->> 2 AS unit_id, r ->> 3 AS type,
 		(r ->> 4)::timestamptz AS occurred_at, (r ->> 5)::timestamptz AS received_at, nullif(r ->> 6, '')::float8 AS value,
@@ -35,9 +36,7 @@ WITH parsed AS (
 	FROM jsonb_array_elements($1::jsonb) WITH ORDINALITY sent (r, no)
 	ORDER BY id, no
 ), archived AS (
-	SELECT *, (properties ->> '(sender)')::smallint AS sender, (properties ->> '(created_at)')::timestamptz AS created_at,
-		(properties ->> '(valid_from)')::timestamptz AS valid_from, (properties ->> '(valid_until)')::timestamptz AS valid_until,
-		nullif(properties - '{(sender),(created_at),(valid_from),(valid_until)}'::text[], '{}') AS own_properties, ` + monthSQL + ` AS month,
+	SELECT *, ` + unpackFieldsSQL() + `, ` + monthSQL + ` AS month,
 		EXISTS (SELECT FROM event WHERE id = e.id OFFSET 0) AS is_stored,
 		received_at <= (SELECT latest FROM erasure_state) AND received_at <= erased_at(unit_key) AS is_erased
 	FROM parsed e
@@ -46,9 +45,8 @@ WITH parsed AS (
 	ORDER BY 1
 	ON CONFLICT DO NOTHING
 ), inserted AS (
-	INSERT INTO event_intake (id, type, occurred_at, received_at, value, items_total, discounts, currency, order_id, properties, sender, created_at, unit_key,
-		valid_from, valid_until)
-	SELECT id, type, occurred_at, received_at, value, items_total, discounts, currency, order_id, own_properties, sender, created_at, unit_key, valid_from, valid_until
+	INSERT INTO event_intake (` + eventfields.ListSQL(eventfields.All(), "") + `)
+	SELECT ` + unpackedValuesSQL(eventfields.All(), "") + `
 	FROM archived WHERE NOT is_stored AND NOT is_erased
 	ORDER BY id
 	ON CONFLICT DO NOTHING
@@ -61,24 +59,24 @@ WITH parsed AS (
 	ON CONFLICT DO NOTHING
 	RETURNING id
 ), reverted AS (
-	UPDATE event e SET (type, occurred_at, received_at, value, items_total, discounts, currency, order_id, properties, sender, created_at, unit_key) = (
-		CASE WHEN e.type LIKE '(%' THEN e.type ELSE a.type END, a.occurred_at, a.received_at, a.value, a.items_total, a.discounts, a.currency, a.order_id,
-		a.own_properties, a.sender, a.created_at, a.unit_key)
+	UPDATE event e SET (type, occurred_at, received_at, sender, created_at, unit_key, ` + eventfields.ListSQL(eventfields.Plain(), "") + `) = (
+		CASE WHEN e.type LIKE '(%' THEN e.type ELSE a.type END, a.occurred_at, a.received_at, a.sender, a.created_at, a.unit_key,
+		` + unpackedValuesSQL(eventfields.Plain(), "a.") + `)
 	FROM archived a
 	WHERE a.is_stored AND NOT a.is_erased AND e.id = a.id AND e.received_at > a.received_at AND EXISTS (SELECT FROM unit WHERE key = e.unit_key OFFSET 0)
 		AND a.month = ANY (ARRAY(SELECT month FROM incomplete_month WHERE is_restorable))
 	RETURNING e.id
 )
 SELECT no - 1, is_stored, is_erased, id IN (TABLE inserted UNION ALL TABLE skipped UNION ALL TABLE reverted) FROM archived`
+}
 
-	// subtractMovedSQL undoes addMovedSQL for restored events.
-	subtractMovedSQL = `
+// subtractMovedSQL undoes addMovedSQL for restored events.
+const subtractMovedSQL = `
 UPDATE moved_month m SET events = greatest(m.events - back.events, 0),
 	listed = CASE WHEN m.events > back.events THEN m.listed - back.events ELSE 0 END,
 	checksum = CASE WHEN m.events > back.events THEN (m.checksum - back.checksum) & (1::bigint << 60) - 1 ELSE 0 END
 FROM unnest($1::text[], $2::bigint[], $3::bigint[]) back (month, events, checksum)
 WHERE m.month = back.month`
-)
 
 // Restore inserts archived events unchanged. It skips events that are already stored, and the events of erased users.
 func (a Archive) Restore(ctx context.Context, rows []months.Row) (out months.Restored, err error) {
@@ -121,7 +119,7 @@ func restoreRows(ctx context.Context, tx pgx.Tx, rows []months.Row) (out months.
 	var i int
 	var wasStored, isErased, isChanged bool
 	back := map[string]months.Month{}
-	outcomes, _ := tx.Query(ctx, restoreSQL, string(text)) //nolint:rowserrcheck // ForEachRow returns the errors of Query and of the rows.
+	outcomes, _ := tx.Query(ctx, restoreSQL(), string(text)) //nolint:rowserrcheck // ForEachRow returns the errors of Query and of the rows.
 	_, err = pgx.ForEachRow(outcomes, []any{&i, &wasStored, &isErased, &isChanged}, func() error {
 		switch {
 		case wasStored:

@@ -8,6 +8,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/xpd-platform/xpd/internal/engine"
+	"github.com/xpd-platform/xpd/internal/eventfields"
 	"github.com/xpd-platform/xpd/internal/pgtx"
 	"github.com/xpd-platform/xpd/internal/throttle"
 )
@@ -24,7 +25,7 @@ type blockRange struct {
 // planBackfill returns the first position of a copy. The blocks hold all rows that the snapshot of tx sees. Each block is read
 // later, in a snapshot of its own, and change_log then corrects the rows that have changed in between.
 func planBackfill(ctx context.Context, tx pgx.Tx, id string, o observation) (p position, err error) {
-	p = position{Format: format, ID: id, Seen: o.snapshot, Ahead: true}
+	p = position{Format: format, Fields: len(eventfields.All()), ID: id, Seen: o.snapshot, Ahead: true}
 	var names []string
 	var oids []int64
 	for _, r := range o.relations {

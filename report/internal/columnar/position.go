@@ -12,14 +12,16 @@ import (
 
 	"github.com/xpd-platform/xpd/internal/dblock"
 	"github.com/xpd-platform/xpd/internal/engine"
+	"github.com/xpd-platform/xpd/internal/eventfields"
 	"github.com/xpd-platform/xpd/internal/pgtx"
 )
 
 // position says which rows the copy has. The copy stores its position in the same transaction as the rows.
 type position struct {
 	Format int    `json:"format"`
-	ID     string `json:"id"`   // see the table columnar_copy
-	Step   int64  `json:"step"` // see the table columnar_copy
+	Fields int    `json:"fields"` // the number of event fields
+	ID     string `json:"id"`     // see the table columnar_copy
+	Step   int64  `json:"step"`   // see the table columnar_copy
 
 	Backfill       []blockRange `json:"backfill"`        // the blocks that the first build has yet to read
 	BackfillBlocks int64        `json:"backfill_blocks"` // the number of blocks at the start of the build
@@ -53,7 +55,7 @@ func loadPosition(ctx context.Context, s *engine.Session) (p position, err error
 		return p, err
 	}
 	text, _ := result.Rows[0][0].(string)
-	if json.Unmarshal([]byte(text), &p) != nil || p.Format != format {
+	if json.Unmarshal([]byte(text), &p) != nil || p.Format != format || p.Fields != len(eventfields.All()) {
 		return p, fmt.Errorf("%w: another release of xpd wrote the copy", errObsolete)
 	}
 	return p, nil

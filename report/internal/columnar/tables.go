@@ -10,11 +10,12 @@ import (
 
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/internal/engine"
+	"github.com/xpd-platform/xpd/internal/eventfields"
 	"github.com/xpd-platform/xpd/internal/ordertable"
 	"github.com/xpd-platform/xpd/internal/throttle"
 )
 
-// format is the version of the copy's tables. A copy with another version is rebuilt.
+// format is the version of the copy's tables. A copy with another version, or with another number of event fields, is rebuilt.
 const format = 3
 
 type column struct {
@@ -22,7 +23,7 @@ type column struct {
 	typ  engine.Type
 }
 
-// table describes a copied table. The copy has only the columns that reports read.
+// table describes a copied table. The copy has all fields of events, and of other tables the columns that reports read.
 type table struct {
 	name       string
 	source     byte // the value of change_log.source
@@ -58,23 +59,7 @@ func (t table) insert(ctx context.Context, s *engine.Session, rows engine.Rows) 
 func tables() []table {
 	unit, run, imported := column{"unit_key", engine.UUID}, column{"run_id", engine.Integer}, column{"imported_at", engine.Time}
 	return []table{
-		{name: "event", source: 'e', keyColumns: 1, columns: []column{
-			{"id", engine.UUID},
-			unit,
-			{"type", engine.Text},
-			{"occurred_at", engine.Time},
-			{"received_at", engine.Time},
-			{"value", engine.Number},
-			{"items_total", engine.Integer},
-			{"discounts", engine.Integer},
-			{"currency", engine.Text},
-			{"order_id", engine.Text},
-			{"properties", engine.Properties},
-			{"sender", engine.Integer},
-			{"created_at", engine.Time},
-			{"valid_from", engine.Time},
-			{"valid_until", engine.Time},
-		}},
+		{name: "event", source: 'e', keyColumns: 1, columns: listEventColumns()},
 		{name: "assignment", source: 'a', keyColumns: 2, columns: []column{
 			unit, run, {"treatment", engine.Integer}, {"version", engine.Integer}, {"assigned_at", engine.Time}, imported,
 		}},
@@ -84,6 +69,17 @@ func tables() []table {
 		{name: "exclusion", source: 'o', keyColumns: 1, columns: []column{unit}},
 		{name: "unit_attribute", source: 't', keyColumns: 1, sharesKeys: true, columns: []column{unit, {"since", engine.Time}, {"attributes", engine.Properties}}},
 	}
+}
+
+func listEventColumns() (columns []column) {
+	types := map[eventfields.Type]engine.Type{
+		eventfields.UUID: engine.UUID, eventfields.Text: engine.Text, eventfields.Time: engine.Time, eventfields.JSON: engine.Properties,
+		eventfields.SmallInteger: engine.Integer, eventfields.Integer: engine.Integer, eventfields.Float: engine.Number,
+	}
+	for _, f := range eventfields.All() {
+		columns = append(columns, column{f.Name, types[f.Type]})
+	}
+	return columns
 }
 
 // joinColumns repeats the text that pattern returns for each column, with @ replaced by the column's name.

@@ -187,8 +187,7 @@ FROM (SELECT to_char(e.occurred_at AT TIME ZONE 'UTC', 'YYYY-MM') AS month, ('x'
                 to_char(e.occurred_at AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"'), to_char(e.received_at AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"'),
                 coalesce(e.value::text, ''), coalesce(e.items_total::text, ''), coalesce(e.discounts::text, ''), coalesce(e.currency::text, ''),
                 coalesce(e.order_id, ''), coalesce(CASE WHEN num_nonnulls(e.sender, e.created_at, e.valid_from, e.valid_until) = 0 THEN e.properties ELSE coalesce(e.properties, '{}') ||
-                  jsonb_strip_nulls(jsonb_build_object('(sender)', e.sender, '(created_at)', to_char(e.created_at AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"'),
-                      '(valid_from)', to_char(e.valid_from AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"'), '(valid_until)', to_char(e.valid_until AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"'))) END::text, ''), e.unit_key::text], E'\t'), 'UTF8')), 'hex'), 15))::bit(60)::bigint AS hash FROM event e WHERE e.ctid >= $1::text::tid AND e.ctid < $2::text::tid AND e.occurred_at < $3) event
+                  jsonb_strip_nulls(jsonb_build_object('(sender)', e.sender, '(created_at)', to_char(e.created_at AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"'), '(valid_from)', to_char(e.valid_from AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"'), '(valid_until)', to_char(e.valid_until AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"'))) END::text, ''), e.unit_key::text], E'\t'), 'UTF8')), 'hex'), 15))::bit(60)::bigint AS hash FROM event e WHERE e.ctid >= $1::text::tid AND e.ctid < $2::text::tid AND e.occurred_at < $3) event
 GROUP BY month
 ORDER BY month;
 
@@ -211,8 +210,7 @@ SELECT ARRAY[e.id::text, coalesce(u.type, ''), coalesce(u.id, ''), e.type,
   to_char(e.occurred_at AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"'), to_char(e.received_at AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"'),
   coalesce(e.value::text, ''), coalesce(e.items_total::text, ''), coalesce(e.discounts::text, ''), coalesce(e.currency::text, ''),
   coalesce(e.order_id, ''), coalesce(CASE WHEN num_nonnulls(e.sender, e.created_at, e.valid_from, e.valid_until) = 0 THEN e.properties ELSE coalesce(e.properties, '{}') ||
-    jsonb_strip_nulls(jsonb_build_object('(sender)', e.sender, '(created_at)', to_char(e.created_at AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"'),
-        '(valid_from)', to_char(e.valid_from AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"'), '(valid_until)', to_char(e.valid_until AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"'))) END::text, ''), e.unit_key::text]
+    jsonb_strip_nulls(jsonb_build_object('(sender)', e.sender, '(created_at)', to_char(e.created_at AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"'), '(valid_from)', to_char(e.valid_from AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"'), '(valid_until)', to_char(e.valid_until AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"'))) END::text, ''), e.unit_key::text]
 FROM event e
 LEFT JOIN unit u ON u.key = e.unit_key
 WHERE e.ctid >= $1::text::tid AND e.ctid < $2::text::tid AND to_char(e.occurred_at AT TIME ZONE 'UTC', 'YYYY-MM') = ANY ($3::text[]);
@@ -243,8 +241,7 @@ WITH removed AS (
                 to_char(e.occurred_at AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"'), to_char(e.received_at AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"'),
                 coalesce(e.value::text, ''), coalesce(e.items_total::text, ''), coalesce(e.discounts::text, ''), coalesce(e.currency::text, ''),
                 coalesce(e.order_id, ''), coalesce(CASE WHEN num_nonnulls(e.sender, e.created_at, e.valid_from, e.valid_until) = 0 THEN e.properties ELSE coalesce(e.properties, '{}') ||
-                  jsonb_strip_nulls(jsonb_build_object('(sender)', e.sender, '(created_at)', to_char(e.created_at AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"'),
-                      '(valid_from)', to_char(e.valid_from AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"'), '(valid_until)', to_char(e.valid_until AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"'))) END::text, ''), e.unit_key::text], E'\t'), 'UTF8')), 'hex'), 15))::bit(60)::bigint AS hash, e.*
+                  jsonb_strip_nulls(jsonb_build_object('(sender)', e.sender, '(created_at)', to_char(e.created_at AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"'), '(valid_from)', to_char(e.valid_from AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"'), '(valid_until)', to_char(e.valid_until AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"'))) END::text, ''), e.unit_key::text], E'\t'), 'UTF8')), 'hex'), 15))::bit(60)::bigint AS hash, e.*
 ),
   listed AS (
   INSERT INTO removed_event (month, ids, hashes, void_types, senders, sent_at)
@@ -310,9 +307,8 @@ WITH parsed AS (
   FROM jsonb_array_elements($1::jsonb) WITH ORDINALITY sent (r, no)
   ORDER BY id, no
 ), archived AS (
-  SELECT *, (properties ->> '(sender)')::smallint AS sender, (properties ->> '(created_at)')::timestamptz AS created_at,
-    (properties ->> '(valid_from)')::timestamptz AS valid_from, (properties ->> '(valid_until)')::timestamptz AS valid_until,
-    nullif(properties - '{(sender),(created_at),(valid_from),(valid_until)}'::text[], '{}') AS own_properties, to_char(e.occurred_at AT TIME ZONE 'UTC', 'YYYY-MM') AS month,
+  SELECT *, (properties ->> '(sender)')::int2 AS sender, (properties ->> '(created_at)')::timestamptz AS created_at, (properties ->> '(valid_from)')::timestamptz AS valid_from, (properties ->> '(valid_until)')::timestamptz AS valid_until,
+    nullif(properties - ARRAY['(sender)', '(created_at)', '(valid_from)', '(valid_until)'], '{}') AS own_properties, to_char(e.occurred_at AT TIME ZONE 'UTC', 'YYYY-MM') AS month,
     EXISTS (SELECT FROM event WHERE id = e.id OFFSET 0) AS is_stored,
     received_at <= (SELECT latest FROM erasure_state) AND received_at <= erased_at(unit_key) AS is_erased
   FROM parsed e
@@ -321,9 +317,8 @@ WITH parsed AS (
   ORDER BY 1
   ON CONFLICT DO NOTHING
 ), inserted AS (
-  INSERT INTO event_intake (id, type, occurred_at, received_at, value, items_total, discounts, currency, order_id, properties, sender, created_at, unit_key,
-      valid_from, valid_until)
-  SELECT id, type, occurred_at, received_at, value, items_total, discounts, currency, order_id, own_properties, sender, created_at, unit_key, valid_from, valid_until
+  INSERT INTO event_intake (id, unit_key, type, occurred_at, received_at, value, items_total, discounts, currency, order_id, properties, sender, created_at, valid_from, valid_until)
+  SELECT id, unit_key, type, occurred_at, received_at, value, items_total, discounts, currency, order_id, own_properties, sender, created_at, valid_from, valid_until
   FROM archived WHERE NOT is_stored AND NOT is_erased
   ORDER BY id
   ON CONFLICT DO NOTHING
@@ -336,9 +331,9 @@ WITH parsed AS (
   ON CONFLICT DO NOTHING
   RETURNING id
 ), reverted AS (
-  UPDATE event e SET (type, occurred_at, received_at, value, items_total, discounts, currency, order_id, properties, sender, created_at, unit_key) = (
-      CASE WHEN e.type LIKE '(%' THEN e.type ELSE a.type END, a.occurred_at, a.received_at, a.value, a.items_total, a.discounts, a.currency, a.order_id,
-      a.own_properties, a.sender, a.created_at, a.unit_key)
+  UPDATE event e SET (type, occurred_at, received_at, sender, created_at, unit_key, value, items_total, discounts, currency, order_id, properties) = (
+      CASE WHEN e.type LIKE '(%' THEN e.type ELSE a.type END, a.occurred_at, a.received_at, a.sender, a.created_at, a.unit_key,
+      a.value, a.items_total, a.discounts, a.currency, a.order_id, a.own_properties)
   FROM archived a
   WHERE a.is_stored AND NOT a.is_erased AND e.id = a.id AND e.received_at > a.received_at AND EXISTS (SELECT FROM unit WHERE key = e.unit_key OFFSET 0)
     AND a.month = ANY (ARRAY(SELECT month FROM incomplete_month WHERE is_restorable))

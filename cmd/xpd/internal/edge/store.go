@@ -15,6 +15,7 @@ import (
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/client/local"
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/eventfields"
 	"github.com/xpd-platform/xpd/internal/problem"
 )
 
@@ -154,11 +155,7 @@ func (s store) Record(ctx context.Context, events []experiment.Event) ([]experim
 	results := make([]experiment.EventResult, len(events))
 	for i, e := range events {
 		results[i] = experiment.EventResult{ID: e.ID, Outcome: experiment.EventAccepted}
-		if err := s.sdk.Record(client.Event{
-			ID: e.ID.String(), Unit: client.Unit(e.Unit), Type: e.Type, OccurredAt: e.OccurredAt, Value: e.Value,
-			ItemsTotal: e.ItemsTotal, Discounts: e.Discounts, Currency: e.Currency, OrderID: e.Order, Properties: e.Properties,
-			CreatedAt: e.CreatedAt, // The SDK stamps an event that has no stamp.
-		}); err != nil {
+		if err := s.sdk.Record(eventfields.Encode(e)); err != nil { // The SDK stamps an event that has no stamp.
 			return nil, fromSpoolError(err) // The client repeats the whole batch, and the cluster discards the duplicates.
 		}
 	}

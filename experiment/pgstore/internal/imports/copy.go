@@ -102,6 +102,20 @@ func (c *copyBuffer) optionalJSON(v string) {
 	c.b = append(append(c.b, 1), v...) // the version of the jsonb format
 }
 
+// plainField takes the result of eventfields.Field.In.
+func (c *copyBuffer) plainField(field any) {
+	switch value := field.(type) {
+	case **int64:
+		c.optionalInt(*value)
+	case **float64:
+		c.optionalFloat(*value)
+	case *string:
+		c.optionalText(*value)
+	case *map[string]experiment.Value:
+		c.optionalJSON(tables.EncodeProperties(*value))
+	}
+}
+
 func (c *copyBuffer) optionalFloat(v *float64) {
 	if v == nil {
 		c.null()

@@ -12,6 +12,7 @@ import (
 
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/experiment/pgstore/internal/tables"
+	"github.com/xpd-platform/xpd/internal/eventfields"
 	"github.com/xpd-platform/xpd/internal/pgtx"
 )
 
@@ -109,14 +110,14 @@ func unitsOf(rows []eventRow) tables.Units {
 	return u
 }
 
-const (
-	loadEventTableSQL = `CREATE TEMPORARY TABLE import_event (LIKE event) ON COMMIT DROP`
+const loadEventTableSQL = `CREATE TEMPORARY TABLE import_event (LIKE event) ON COMMIT DROP`
 
-	loadEventsSQL = `
-INSERT INTO event_intake (` + tables.EventColumnsSQL + `)
-SELECT ` + tables.EventColumnsSQL + `
+func loadEventsSQL() string {
+	return `
+INSERT INTO event_intake (` + tables.EventColumnsSQL() + `)
+SELECT ` + tables.EventColumnsSQL() + `
 FROM import_event e` + tables.IfNewEventSQL
-)
+}
 
 // lockCurrentPartition returns the quoted name of the table that receives new events, and keeps it current until tx ends.
 func lockCurrentPartition(ctx context.Context, tx pgx.Tx) (name string, err error) {
@@ -167,7 +168,7 @@ func insertNewEvents(ctx context.Context, tx pgx.Tx, guess *allNewGuess, part ex
 			newRows = slices.DeleteFunc(slices.Clone(rows), func(r eventRow) bool { return stored[r.id] })
 		}
 		return func(conn *pgx.Conn) error {
-			return encodeEvents(newRows, now).copyTo(ctx, conn, partition+" ("+tables.EventColumnsSQL+")")
+			return encodeEvents(newRows, now).copyTo(ctx, conn, partition+" ("+tables.EventColumnsSQL()+")")
 		}
 	}
 	copied, err := guess.copyNew(ctx, tx, part, findStored, write)
@@ -177,33 +178,31 @@ func insertNewEvents(ctx context.Context, tx pgx.Tx, guess *allNewGuess, part ex
 	if _, err := tx.Exec(ctx, loadEventTableSQL); err != nil {
 		return 0, fmt.Errorf("cannot create the temporary table import_event: %w", err)
 	}
-	if err := encodeEvents(newRows, now).copyTo(ctx, tx.Conn(), "import_event ("+tables.EventColumnsSQL+")"); err != nil {
+	if err := encodeEvents(newRows, now).copyTo(ctx, tx.Conn(), "import_event ("+tables.EventColumnsSQL()+")"); err != nil {
 		return 0, err
 	}
-	tag, err := tx.Exec(ctx, loadEventsSQL)
+	tag, err := tx.Exec(ctx, loadEventsSQL())
 	if err != nil {
 		return 0, fmt.Errorf("insert events: %w", err)
 	}
 	return tag.RowsAffected(), nil
 }
 
+// encodeEvents writes the columns of tables.EventColumnsSQL.
 func encodeEvents(rows []eventRow, now time.Time) *copyBuffer {
 	out := newCopyBuffer(len(rows) * 128) // an estimate of the encoded size of a row, in bytes
 	for _, r := range rows {
 		e := r.event
-		out.beginRow(12)
+		out.beginRow(uint16(6 + len(eventfields.Plain()))) //nolint:gosec // There are few fields.
 		out.bytes(e.ID[:])
 		out.bytes(r.unit[:])
 		out.text(e.Type)
 		out.time(e.OccurredAt)
 		out.time(now.Add(r.delay))
-		out.optionalFloat(e.Value)
-		out.optionalInt(e.ItemsTotal)
-		out.optionalInt(e.Discounts)
-		out.optionalText(e.Currency)
-		out.optionalText(e.Order)
-		out.optionalJSON(tables.EncodeProperties(e.Properties))
 		out.int16(int16(tables.SenderOf(e)))
+		for _, f := range eventfields.Plain() {
+			out.plainField(f.In(e))
+		}
 	}
 	return out
 }
@@ -226,7 +225,9 @@ func setArrivalDelays(rows []eventRow) {
 
 // replaceImportedSQL replaces stored events from browsers with imported events that differ in type or time. An equal event
 // may be an exported copy of the browser's event, which is no more trustworthy than the original.
-const replaceImportedSQL = tables.ReplaceEventsSQL + ` AND (old.type <> e.type OR abs(extract(epoch FROM old.occurred_at - e.occurred_at)) >= 1)`
+func replaceImportedSQL() string {
+	return tables.ReplaceEventsSQL + ` AND (old.type <> e.type OR abs(extract(epoch FROM old.occurred_at - e.occurred_at)) >= 1)`
+}
 
 // replaceImported replaces events from browsers with the imported events, and returns how many it replaced. It
 // first checks for such events, because a file that is imported again rarely has any.
@@ -242,7 +243,7 @@ func replaceImported(ctx context.Context, tx pgx.Tx, rows []eventRow, now time.T
 		}
 	}
 	columns := tables.NewEvents([]tables.EventBatch{r})
-	tag, err := tx.Exec(ctx, replaceImportedSQL, columns.Args()...)
+	tag, err := tx.Exec(ctx, replaceImportedSQL(), columns.Args()...)
 	if err != nil {
 		return 0, fmt.Errorf("cannot replace events that browsers sent: %w", err)
 	}

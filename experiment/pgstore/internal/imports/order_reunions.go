@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -19,7 +20,9 @@ const sameBatchWithin = time.Millisecond
 // followTimelineSQL distributes an order's events over the tenures $1 to $4. Each event goes to the tenure with which it ends, and leaves a
 // copy in each earlier tenure in which it was in effect. A refund's copies are made only from the refund itself, so that their IDs prevent
 // duplicates. Refunds from files stay, and so do plain totals from files unless $5 is true.
-const followTimelineSQL = `
+//
+//nolint:gochecknoglobals // The statement is built once from the list of fields.
+var followTimelineSQL = `
 WITH tenure AS (
 	SELECT * FROM unnest($1::uuid[], $2::text[], $3::timestamptz[], $4::timestamptz[]) tenure (unit_key, order_id, since, until)
 ), found AS MATERIALIZED (
@@ -32,7 +35,8 @@ WITH tenure AS (
 		OFFSET 0
 	) e
 ), leaving AS (
-	SELECT id, t.unit_key, 'purchase' AS type, occurred_at, received_at, value, items_total, discounts, currency, t.order_id, properties, sender, created_at,
+	SELECT id, t.unit_key, 'purchase' AS type, occurred_at, received_at, sender, created_at,
+		` + strings.Replace(tables.PlainColumnsSQL("f."), "f.order_id", "t.order_id", 1) + `,
 		CASE WHEN t.since > coalesce(own_from, occurred_at) THEN t.since ELSE own_from END AS valid_from, t.until AS left_at
 	FROM found f JOIN tenure t ON t.until > coalesce(own_from, occurred_at) AND t.until < coalesce(f.valid_until, 'infinity')
 	WHERE f.type = 'purchase' OR f.valid_until IS NOT NULL AND f.items_total >= 0

@@ -20,13 +20,6 @@ const (
 	reusedIDWarning = "another order has the same ID, or the order has both a new buyer and a new time; " +
 		"if the orders come from different tables, give each table's IDs a prefix, or else the orders can replace each other"
 
-	// insertVersionsSQL takes tables.Events.Args and the column valid_from.
-	insertVersionsSQL = `
-INSERT INTO event_intake (` + tables.EventColumnsSQL + `, created_at, valid_from)
-SELECT id, unit_key, type, occurred_at, received_at, value, items_total, discounts, currency, order_id, properties::jsonb, sender, created_at, valid_from
-FROM unnest($1::uuid[], $2::uuid[], $3::text[], $4::timestamptz[], $5::timestamptz[], $6::float8[], $7::int8[], $8::int8[], $9::text[], $10::text[],
-	$11::text[], $12::int2[], $13::timestamptz[], $14::timestamptz[]) AS e (` + tables.EventColumnsSQL + `, created_at, valid_from)`
-
 	// findAbsentSQL takes anonymous order IDs. It returns the zero-based indexes of the removed orders, and those of the anonymous orders.
 	findAbsentSQL = `
 SELECT coalesce(array_agg(i - 1) FILTER (WHERE removed.is_anonymous IS NOT NULL), '{}'),
@@ -302,7 +295,7 @@ func (w *orderWrites) execute(ctx context.Context, tx pgx.Tx) error {
 	var b pgx.Batch
 	w.redatings.queue(&b)
 	w.moves.queue(&b)
-	b.Queue(insertVersionsSQL, append(w.events.Args(), w.validFrom)...)
+	b.Queue(tables.InsertVersionsSQL, append(w.events.Args(), w.validFrom)...)
 	w.handovers.queue(&b)
 	w.restated.queue(&b)
 	if err := tx.SendBatch(ctx, &b).Close(); err != nil {

@@ -3,26 +3,48 @@ package tables
 import (
 	"bytes"
 	"cmp"
-	"encoding/json"
+	"fmt"
 	"slices"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgtype/zeronull"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/eventfields"
 )
 
 // EventColumnsSQL lists the columns that all writers of events set. Only the events API also sets created_at.
-const EventColumnsSQL = `id, unit_key, type, occurred_at, received_at, value, items_total, discounts, currency, order_id, properties, sender`
+func EventColumnsSQL() string {
+	return `id, unit_key, type, occurred_at, received_at, sender, ` + PlainColumnsSQL("")
+}
 
-// unnestEventsSQL is a table e with the rows of Events.Args, except for the events that occurred or were created before their
+// eventValuesSQL selects the columns of EventColumnsSQL and created_at from a table e with the rows of Events.Args.
+func eventValuesSQL() string {
+	return `e.id, e.unit_key, e.type, e.occurred_at, e.received_at, e.sender, ` + plainValuesSQL() + `, e.created_at`
+}
+
+// unnestSQL returns a table e with the rows of Events.Args. Each of the additional time columns takes one more argument.
+func unnestSQL(timeColumns ...string) string {
+	parameters := `$1::uuid[], $2::uuid[], $3::text[], $4::timestamptz[], $5::timestamptz[], $6::int2[], $7::timestamptz[], ` + plainParametersSQL(numFixedArgs+1)
+	columns := `id, unit_key, type, occurred_at, received_at, sender, created_at, ` + PlainColumnsSQL("")
+	for i, name := range timeColumns {
+		parameters += fmt.Sprintf(`, $%d::timestamptz[]`, numFixedArgs+len(eventfields.Plain())+i+1)
+		columns += `, ` + name
+	}
+	return `unnest(` + parameters + `) AS e (` + columns + `)`
+}
+
+// numFixedArgs is the number of arguments in Events.Args that precede the plain fields.
+const numFixedArgs = 7
+
+// unerasedEventsSQL returns a table e with the rows of Events.Args, except for the events that occurred or were created before their
 // unit's erasure.
-const unnestEventsSQL = `(
-	SELECT * FROM unnest($1::uuid[], $2::uuid[], $3::text[], $4::timestamptz[], $5::timestamptz[],
-		$6::float8[], $7::int8[], $8::int8[], $9::text[], $10::text[], $11::text[], $12::int2[], $13::timestamptz[])
-		AS e (` + EventColumnsSQL + `, created_at)
+func unerasedEventsSQL() string {
+	return `(
+	SELECT * FROM ` + unnestSQL() + `
 	WHERE least(occurred_at, created_at) >= ` + LatestErasureSQL + ` OR least(occurred_at, created_at) >= erased_at(unit_key)
 ) e`
+}
 
 // IfNewEventSQL ends an insert into event_intake, the current partition, from rows with the alias e. The condition skips the IDs
 // that earlier partitions have, and the partition's primary key decides between concurrent writers. OFFSET forces one index
@@ -38,37 +60,44 @@ SELECT key, type, id FROM unnest($1::uuid[], $2::text[], $3::text[], $4::timesta
 WHERE u.latest >= ` + LatestErasureSQL + ` OR u.latest >= erased_at(key)
 ON CONFLICT DO NOTHING`
 
-// InsertEventsSQL takes Events.Args and returns the IDs of the inserted events.
-const InsertEventsSQL = `
-INSERT INTO event_intake (` + EventColumnsSQL + `, created_at)
-SELECT id, unit_key, type, occurred_at, received_at, value, items_total, discounts, currency, order_id, properties::jsonb, sender, created_at
-FROM ` + unnestEventsSQL + IfNewEventSQL + `
+//nolint:gochecknoglobals // These statements are built once from the list of fields.
+var (
+	// InsertEventsSQL takes Events.Args and returns the IDs of the inserted events.
+	InsertEventsSQL = `
+INSERT INTO event_intake (` + EventColumnsSQL() + `, created_at)
+SELECT ` + eventValuesSQL() + `
+FROM ` + unerasedEventsSQL() + IfNewEventSQL + `
 RETURNING id`
+
+	// InsertVersionsSQL takes Events.Args and the column valid_from.
+	InsertVersionsSQL = `
+INSERT INTO event_intake (` + EventColumnsSQL() + `, created_at, valid_from)
+SELECT ` + eventValuesSQL() + `, e.valid_from FROM ` + unnestSQL("valid_from")
+
+	// ReplaceEventsSQL takes Events.Args and replaces the stored events that came from a less trusted sender, which has a
+	// higher number. It keeps events whose sender is unknown, and voided events, whose type is in parentheses.
+	ReplaceEventsSQL = `
+UPDATE event old
+SET (unit_key, type, occurred_at, received_at, sender, created_at, ` + PlainColumnsSQL("") + `) =
+	(e.unit_key, e.type, e.occurred_at, e.received_at, e.sender, e.created_at, ` + plainValuesSQL() + `)
+FROM ` + unerasedEventsSQL() + `
+WHERE old.id = e.id AND old.sender > e.sender AND old.type NOT LIKE '(%'`
+
+	// KeepEarliestEventsSQL takes Events.Args and replaces the stored events that the same kind of sender created later for the
+	// same unit. The first event with an ID thus wins even if it arrives last. The arrival time stays, so that the event remains in
+	// reports as of an earlier time.
+	KeepEarliestEventsSQL = `
+UPDATE event old
+SET (type, occurred_at, created_at, ` + PlainColumnsSQL("") + `) = (e.type, e.occurred_at, e.created_at, ` + plainValuesSQL() + `)
+FROM ` + unerasedEventsSQL() + `
+WHERE old.id = e.id AND old.sender = e.sender AND old.unit_key = e.unit_key AND old.type NOT LIKE '(%'
+	AND e.created_at < coalesce(old.created_at, old.received_at)`
+)
 
 // SenderOf returns the sender of e. An event without a sender counts as sent by a server.
 func SenderOf(e *experiment.Event) experiment.Sender {
 	return cmp.Or(e.Sender, experiment.SenderServer)
 }
-
-// ReplaceEventsSQL takes Events.Args and replaces the stored events that came from a less trusted sender, which has a
-// higher number. It keeps events whose sender is unknown, and voided events, whose type is in parentheses.
-const ReplaceEventsSQL = `
-UPDATE event old
-SET (unit_key, type, occurred_at, received_at, value, items_total, discounts, currency, order_id, properties, sender, created_at) =
-	(e.unit_key, e.type, e.occurred_at, e.received_at, e.value, e.items_total, e.discounts, e.currency, e.order_id, e.properties::jsonb, e.sender, e.created_at)
-FROM ` + unnestEventsSQL + `
-WHERE old.id = e.id AND old.sender > e.sender AND old.type NOT LIKE '(%'`
-
-// KeepEarliestEventsSQL takes Events.Args and replaces the stored events that the same kind of sender created later for the
-// same unit. The first event with an ID thus wins even if it arrives last. The arrival time stays, so that the event remains in
-// reports as of an earlier time.
-const KeepEarliestEventsSQL = `
-UPDATE event old
-SET (type, occurred_at, value, items_total, discounts, currency, order_id, properties, created_at) =
-	(e.type, e.occurred_at, e.value, e.items_total, e.discounts, e.currency, e.order_id, e.properties::jsonb, e.created_at)
-FROM ` + unnestEventsSQL + `
-WHERE old.id = e.id AND old.sender = e.sender AND old.unit_key = e.unit_key AND old.type NOT LIKE '(%'
-	AND e.created_at < coalesce(old.created_at, old.received_at)`
 
 // EventBatch contains events that arrived together.
 type EventBatch struct {
@@ -81,12 +110,9 @@ type Events struct {
 	IDs, units         [][16]byte
 	types              []string
 	occurred, Received []time.Time
-	values             []*float64
-	items, discounts   []*int64
-	currencies, orders []*string
-	properties         []*string
 	senders            []int16
 	created            []zeronull.Timestamptz
+	plain              []plainColumn // see findColumn
 
 	distinctUnits Units
 	latest        map[experiment.UnitKey]time.Time // for each unit, the latest time that unnestEventsSQL compares with an erasure
@@ -104,7 +130,19 @@ func (c *Events) UnitArgs() []any {
 
 // Args returns the arguments of InsertEventsSQL, ReplaceEventsSQL and KeepEarliestEventsSQL.
 func (c *Events) Args() []any {
-	return []any{c.IDs, c.units, c.types, c.occurred, c.Received, c.values, c.items, c.discounts, c.currencies, c.orders, c.properties, c.senders, c.created}
+	args := []any{c.IDs, c.units, c.types, c.occurred, c.Received, c.senders, c.created}
+	for i, f := range eventfields.Plain() {
+		args = append(args, c.findColumn(i).toArray(f))
+	}
+	return args
+}
+
+// findColumn returns the column of the plain field with the index i.
+func (c *Events) findColumn(i int) *plainColumn {
+	if c.plain == nil {
+		c.plain = make([]plainColumn, len(eventfields.Plain()))
+	}
+	return &c.plain[i]
 }
 
 // Sender returns the sender of the event with the given ID, which must be in c.
@@ -133,7 +171,8 @@ func NewEvents(batches []EventBatch) Events {
 	})
 	events = slices.CompactFunc(events, func(a, b received) bool { return a.ID == b.ID })
 	c := Events{latest: map[experiment.UnitKey]time.Time{}}
-	for _, e := range events {
+	for i := range events {
+		e := &events[i]
 		key := e.Unit.Key()
 		units[key] = e.Unit
 		if at := slices.MinFunc([]time.Time{e.CreatedAt, e.OccurredAt}, compareStamps); at.After(c.latest[key]) {
@@ -154,12 +193,9 @@ func (c *Events) Append(e *experiment.Event, key experiment.UnitKey, receivedAt 
 	c.occurred = append(c.occurred, e.OccurredAt)
 	c.Received = append(c.Received, receivedAt)
 	c.created = append(c.created, zeronull.Timestamptz(e.CreatedAt))
-	c.values = append(c.values, e.Value)
-	c.items = append(c.items, e.ItemsTotal)
-	c.discounts = append(c.discounts, e.Discounts)
-	c.currencies = append(c.currencies, textOrNull(e.Currency))
-	c.orders = append(c.orders, textOrNull(e.Order))
-	c.properties = append(c.properties, textOrNull(EncodeProperties(e.Properties)))
+	for i, f := range eventfields.Plain() {
+		c.findColumn(i).append(f, e)
+	}
 }
 
 // compareStamps orders the creation stamps of events that arrive together. An event without a stamp counts as created on arrival, and so is last.
@@ -168,20 +204,4 @@ func compareStamps(a, b time.Time) int {
 		return b.Compare(a)
 	}
 	return a.Compare(b)
-}
-
-// EncodeProperties returns the properties as JSON, or "" if there are none.
-func EncodeProperties(properties map[string]experiment.Value) string {
-	if len(properties) == 0 {
-		return ""
-	}
-	text, _ := json.Marshal(properties) // valid values can always be encoded
-	return string(text)
-}
-
-func textOrNull(s string) *string {
-	if s == "" {
-		return nil
-	}
-	return &s
 }
