@@ -44,6 +44,16 @@ UPDATE event e SET unit_key = f.new_key, order_id = f.new_order,
 	valid_from = CASE WHEN f.new_key = f.unit_key THEN f.valid_from ELSE greatest(coalesce(f.valid_from, f.occurred_at), f.arrived_at) END
 FROM found f WHERE e.id = f.id`
 
+	// handOverSQL takes the columns of orderHandovers.
+	handOverSQL = `
+WITH leaving AS MATERIALIZED (
+	SELECT e.*, late.holder, late.left_at, late.arrived_at
+	FROM unnest($1::uuid[], $2::uuid[], $3::timestamptz[], $4::timestamptz[]) late (id, holder, left_at, arrived_at)
+	CROSS JOIN LATERAL (SELECT * FROM event WHERE id = late.id OFFSET 0) e
+), copies AS (` + keepCopiesSQL + `
+)
+UPDATE event e SET unit_key = l.holder, valid_from = greatest(l.valid_from, l.arrived_at) FROM leaving l WHERE e.id = l.id`
+
 	// copyFileTotalsSQL leaves copies of the totals that files have loaded for the orders $1 of the units $2, which lose the orders at the time $3.
 	copyFileTotalsSQL = `
 WITH leaving AS (
@@ -77,6 +87,24 @@ func (m *orderMoves) add(move orderMove) {
 func (m *orderMoves) queue(b *pgx.Batch) {
 	if len(m.orders) > 0 {
 		b.Queue(moveEventsSQL, m.from, m.orders, m.to, m.newOrders, m.leftAt, m.arrivedAt)
+	}
+}
+
+// orderHandovers lists late versions that were stored with earlier buyers. Each buyer keeps a copy until the next version, and the
+// version itself goes to the unit that has the order now.
+type orderHandovers struct {
+	ids, holders      [][16]byte
+	leftAt, arrivedAt []time.Time
+}
+
+func (h *orderHandovers) add(id experiment.EventID, holder experiment.UnitKey, leftAt, arrivedAt time.Time) {
+	h.ids, h.holders = append(h.ids, id), append(h.holders, holder)
+	h.leftAt, h.arrivedAt = append(h.leftAt, leftAt), append(h.arrivedAt, arrivedAt)
+}
+
+func (h *orderHandovers) queue(b *pgx.Batch) {
+	if len(h.ids) > 0 {
+		b.Queue(handOverSQL, h.ids, h.holders, h.leftAt, h.arrivedAt)
 	}
 }
 

@@ -138,8 +138,14 @@ func (u *orderUpdate) isSkipped(readAt time.Time) bool {
 	return u.isStored(readAt) || u.namesEarlierBuyer() && slices.ContainsFunc(u.holder.totals, hasStamp)
 }
 
-// namesEarlierBuyer reports whether the version has arrived after a later version with another buyer.
-func (u *orderUpdate) namesEarlierBuyer() bool { return u.isOutdated() && u.changesBuyer() }
+// namesEarlierBuyer reports whether the version has arrived after a later version with another buyer. The order may have returned to
+// the version's buyer since.
+func (u *orderUpdate) namesEarlierBuyer() bool {
+	if !u.isOutdated() || u.holder.isAnonymous || u.isUnitErased {
+		return false
+	}
+	return u.changesBuyer() || u.CreatedAt.Before(u.candidates.movedAt)
+}
 
 // findNextStamp returns the stamp of the stored version that follows an outdated version.
 func (u *orderUpdate) findNextStamp() time.Time {
@@ -236,7 +242,7 @@ type orderWrites struct {
 	validFrom []time.Time // for each of events
 	moves     orderMoves
 	redatings orderRedatings
-	handovers orderMoves // to run after the insert, for the versions that name earlier buyers
+	handovers orderHandovers // to run after the insert, for the versions that name earlier buyers
 	restated  orderRestatements
 	reunions  []tables.OrderKey
 
@@ -257,6 +263,7 @@ func (w *orderWrites) add(u *orderUpdate, file EventFile, now time.Time) {
 	}
 	h, e, buyer, start := u.holder, u.Event, u.Unit.Key(), u.findStart(file, now)
 	w.changed++
+	e.ID = ordertable.NewEventID()
 	switch {
 	case h != nil:
 		buyer = w.continueOrder(u, &e, start)
@@ -266,6 +273,7 @@ func (w *orderWrites) add(u *orderUpdate, file EventFile, now time.Time) {
 	}
 	w.append(&e, buyer, start, now)
 	if *e.ItemsTotal == 0 && (h == nil || !h.isCounted()) {
+		e.ID = ordertable.NewEventID()
 		w.append(&e, buyer, start, now) // In an export, and for older nodes, a single total of 0 is a free order.
 	}
 }
@@ -280,12 +288,12 @@ func (w *orderWrites) continueOrder(u *orderUpdate, e *experiment.Event, start t
 	if !u.isOutdated() && !last.hasSameAmount(newOrderTotal(e, time.Time{})) {
 		w.corrected = append(w.corrected, u)
 	}
-	if u.changesBuyer() {
+	if u.changesBuyer() || u.namesEarlierBuyer() {
 		w.reunions, buyer = append(w.reunions, tables.OrderKey{Unit: u.Unit, Order: u.Order}), u.Unit.Key()
 	}
 	if u.namesEarlierBuyer() {
 		leftAt := u.findNextStamp()
-		w.handovers.add(orderMove{from: buyer, order: h.order, to: h.unit, newOrder: h.order, leftAt: leftAt, arrivedAt: latestOf(leftAt, u.candidates.movedAt)})
+		w.handovers.add(e.ID, h.unit, leftAt, latestOf(leftAt, u.candidates.movedAt))
 	} else if u.changesBuyer() {
 		w.moved = append(w.moved, u)
 		w.moves.add(orderMove{from: h.unit, order: h.order, to: buyer, newOrder: h.order, leftAt: start, arrivedAt: start})
@@ -301,7 +309,6 @@ func (w *orderWrites) continueOrder(u *orderUpdate, e *experiment.Event, start t
 }
 
 func (w *orderWrites) append(e *experiment.Event, buyer experiment.UnitKey, validFrom, now time.Time) {
-	e.ID = ordertable.NewEventID()
 	w.events.Append(e, buyer, now)
 	w.validFrom = append(w.validFrom, validFrom)
 }
@@ -311,12 +318,21 @@ func (w *orderWrites) redateStored(u *orderUpdate) {
 	if !u.isStamped() {
 		return
 	}
+	endAsFirstVersion := func(t storedTotal) {
+		if t.CreatedAt.After(u.CreatedAt) && !t.ValidFrom.IsZero() && t.ValidFrom.Before(t.CreatedAt) {
+			w.redatings.add(t.id, t.CreatedAt, t.CreatedAt)
+		}
+	}
+	for _, c := range u.candidates.claims {
+		isOfThisOrder := slices.ContainsFunc(u.holder.totals, func(t storedTotal) bool { return t.CreatedAt.Equal(c.CreatedAt) })
+		if c.isCopy() && isOfThisOrder {
+			endAsFirstVersion(c.storedTotal)
+		}
+	}
 	stamp := u.CreatedAt
 	for _, t := range slices.Backward(u.holder.totals) {
-		switch isLater := t.CreatedAt.After(u.CreatedAt); {
-		case isLater && !t.ValidFrom.IsZero() && t.ValidFrom.Before(t.CreatedAt):
-			w.redatings.add(t.id, t.CreatedAt, t.CreatedAt) // The total is no longer the order's first version.
-		case !isLater && !sequenceTime(t).Before(stamp):
+		endAsFirstVersion(t)
+		if !t.CreatedAt.After(u.CreatedAt) && !sequenceTime(t).Before(stamp) {
 			stamp = stamp.Add(-time.Microsecond) // A query or a file has overtaken the version.
 			w.redatings.add(t.id, stamp, t.ValidFrom)
 		}
