@@ -103,16 +103,24 @@ func (s *sheetReader) readRow() error {
 			row.Fields, row.Types = append(row.Fields, ""), append(row.Types, Untyped)
 		}
 		row.Fields[column], row.Types[column] = text, cellType
-		if cellType == TypeNumber && s.book.styleOf(e) == styleMoney && len(row.ShownAsMoney) < len(row.Fields) { // A damaged row can repeat a cell.
-			row.ShownAsMoney = append(row.ShownAsMoney, column)
-		}
-		if cellType == TypeNumber && s.width > 0 && s.book.styleOf(e).addsZeros(text) {
-			s.book.table.countPaddedCell(attributeOf(e, "r"), text)
+		if cellType == TypeNumber {
+			s.noteNumberFormat(e, &row, column)
 		}
 		return nil
 	})
 	s.ahead = row
 	return err
+}
+
+// noteNumberFormat records what the format of a cell with a number adds to the stored value.
+func (s *sheetReader) noteNumberFormat(cell xml.StartElement, row *Row, column int) {
+	style, text := s.book.styleOf(cell), row.Fields[column]
+	if style == styleMoney && len(row.ShownAsMoney) < len(row.Fields) { // A damaged row can repeat a cell.
+		row.ShownAsMoney = append(row.ShownAsMoney, column)
+	}
+	if s.width > 0 && style.addsZeros(text) {
+		s.book.table.countPaddedCell(attributeOf(cell, "r"), text)
+	}
 }
 
 // columnIndex returns 2 for the cell reference C7, and fallback for a reference without letters.

@@ -39,9 +39,10 @@ func TestImportEvents_readsTheTimeOfChange(t *testing.T) {
 		}
 	}
 	for lines, want := range map[string]string{
-		"a,view,1,,,2026-01-13,":                                                               "column at has no time of day",
-		"a,purchase,1,5.00,7,2026-01-13 10:00,2026-02-01":                                      "column changed has no time of day",
-		"a,purchase,1,5.00,7,2026-01-13,soon":                                                  "changed must be",
+		"a,view,1,,,2026-01-13,":                          "column at has no time of day",
+		"a,purchase,1,5.00,7,2026-01-13 10:00,2026-02-01": "column changed has no time of day",
+		"a,purchase,1,5.00,7,2026-01-13,soon":             "changed must be",
+
 		"a,purchase,1,5.00,7,2026-01-13,2026-02-01\na,purchase,2,5.00,7,2026-01-13,2026-02-01": "1 row repeated the order ID and the time of change of an earlier row",
 	} {
 		if got := previewImport(t, writeInput(t, versionsHeader+lines), versionedEvents()); !strings.Contains(got, want) {

@@ -183,7 +183,8 @@ SELECT count(*) FROM pg_locks, pg_sleep(0.01)
 WHERE locktype = 'advisory' AND NOT granted AND database = (SELECT oid FROM pg_database WHERE datname = current_database())`).Scan(&waiting))
 		}
 	}
-	testkit.Must(gate.Rollback(t.Context()), g.Wait())(a.t)
+	testkit.NoError(t, gate.Rollback(t.Context()))
+	testkit.NoError(t, g.Wait())
 	a.want(1, "10/11")
 }
 

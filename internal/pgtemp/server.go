@@ -26,7 +26,7 @@ func runInDir(dir, program string, args ...string) error {
 	if err != nil {
 		return err
 	}
-	cmd := exec.Command(program, args...) //nolint:noctx // ended by the watcher of dir
+	cmd := exec.Command(program, args...) //nolint:noctx,gosec // The watcher of dir ends the program, whose arguments come from the same user.
 	cmd.Dir = dir
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Credential: cred}
 	if out, err := cmd.CombinedOutput(); err != nil {

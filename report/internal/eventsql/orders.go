@@ -86,7 +86,8 @@ func lateChangesSQL(q *Query, s Scope, purchases string) string {
 // repeatsTimeSQL is true for a total that takes effect when it is sent; see lateChangesSQL. It needs alikeWindowSQL.
 func repeatsTimeSQL(q *Query) string {
 	// A later version has the time of placing too, but the order's first total may arrive after that version.
-	within, first := q.Arg(RepeatedWithin, "interval"), `min(sequence_at) FILTER (WHERE (valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE)`
+	const isLaterVersion = `NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from`
+	within, first := q.Arg(RepeatedWithin, "interval"), `min(sequence_at) FILTER (WHERE (`+isLaterVersion+`) IS NOT TRUE)`
 	return `items_total >= 0 AND valid_from IS NULL
 			AND sequence_at > ` + first + ` OVER (alike ORDER BY occurred_at RANGE BETWEEN ` + within + ` PRECEDING AND ` + within + ` FOLLOWING)
 			AND sequence_at > ` + first + ` OVER alike + ` + q.Arg(SentTogetherWithin, "interval")
@@ -192,15 +193,15 @@ func purchasesSQL(q *Query, s Scope, c eventFilter, kind experiment.MetricTraits
 // of the order supersedes.
 func classifiedPurchasesSQL(q *Query, s Scope, c eventFilter, kind experiment.MetricTraits) string {
 	s.endsAtExposure = c.isBaseline
-	columns := `, ` + orderColumnsSQL + `, e.value, ` + q.decimalColumnsSQL()
+	columns := []string{``, orderColumnsSQL, `e.value`, q.decimalColumnsSQL()}
 	names := c.listProperties()
 	for i, name := range names {
 		one := c
 		one.where = &experiment.Conditions{name: (*c.where)[name]}
-		columns += fmt.Sprintf(`, %s AS tells%d, %s AS matches%[2]d`, q.hasAnyPropertySQL([]string{name}), i, one.propertiesSQL(q))
+		columns = append(columns, fmt.Sprintf(`%s AS tells%d, %s AS matches%[2]d`, q.hasAnyPropertySQL([]string{name}), i, one.propertiesSQL(q)))
 	}
 	c.where = nil
-	purchases := resolveOrdersSQL(q, s, `SELECT *, `+outOfRangeSQL(kind)+` AS out_of_range FROM `+q.shared(exposedEventsSQL(q, s, c, columns))+` e`)
+	purchases := resolveOrdersSQL(q, s, `SELECT *, `+outOfRangeSQL(kind)+` AS out_of_range FROM `+q.shared(exposedEventsSQL(q, s, c, strings.Join(columns, `, `)))+` e`)
 	if len(names) > 0 {
 		purchases = filterOrdersSQL(q, purchases, len(names))
 	}

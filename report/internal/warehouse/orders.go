@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/report/internal/eventsql"
@@ -105,7 +106,7 @@ func lateChangesSQL(purchases, cutoff string) string {
 SELECT name FROM (
 	SELECT name, sent_at, occurred_at, times, sents FROM (
 		SELECT exposed, min(sent) AS first_sent, groupArray(name) AS names, groupArray(dated) AS dateds, groupArray(occurred) AS times, groupArray(sent) AS sents
-		FROM %[1]s AND named AND amount >= 0 AND NOT (dated AND t > occurred AND sent = t)
+		FROM %[1]s AND named AND amount >= 0 AND NOT (dated AND NOT unstamped AND t > occurred AND sent = t)
 		GROUP BY person, exposed, beyond, order_name, trust
 		HAVING count() > 1 AND max(sent) > %[2]s
 	)
@@ -171,10 +172,10 @@ func (r *session) ordersSQL(purchases string, c eventsql.EventFilter) string {
 			arrayEnumerate(ts), overs, amounts, ts, rs, names)[1] AS standing
 	FROM (` + timed + `) WHERE ` + forceReadSQL(`latest, last_sent`)
 	priced := `SELECT ` + carried + `, overs, olds, mutes, purchases, stray, placed, standing, codes[standing] AS standing_code FROM (` + ranked + `)`
-	chosen := `1`
+	chosen := []string{`1`}
 	for i := range listProperties(c) {
-		chosen += fmt.Sprintf(` AND bitAnd(arraySort((m, mute, tl, old, x, r, n) -> (mute, bitAnd(tl, %d) = 0, old, if(stray, 0, greatest(x - placed, placed - x)), r, n),
-			matchings, mutes, tellings, olds, ts, rs, names)[1], %[1]d) != 0 AND %s`, 1<<i, forceReadSQL(`stray, placed`))
+		chosen = append(chosen, fmt.Sprintf(`bitAnd(arraySort((m, mute, tl, old, x, r, n) -> (mute, bitAnd(tl, %d) = 0, old, if(stray, 0, greatest(x - placed, placed - x)), r, n),
+			matchings, mutes, tellings, olds, ts, rs, names)[1], %[1]d) != 0 AND %s`, 1<<i, forceReadSQL(`stray, placed`)))
 	}
 	return `
 SELECT person, cell, part, exposed, changed_late OR NOT stray AND placed > ` + cutoff + ` AS late, beyond, unsigned, val, placed, stray,
@@ -186,7 +187,7 @@ FROM (
 		totals > 0 AND (zero AND (purchases > 1 OR versions[standing]) OR refunds < 0 AND refunds + amounts[standing] <= greatest(0, refunded_off + offs[standing])) AS void,
 		amounts, offs, codes, vals, unsigneds, overs, arrayEnumerate(amounts) AS nos
 	FROM (` + priced + `)
-	WHERE ` + chosen + ` AND ` + forceReadSQL(`standing_code`) + `
+	WHERE ` + strings.Join(chosen, ` AND `) + ` AND ` + forceReadSQL(`standing_code`) + `
 )
 ARRAY JOIN amounts AS total, offs AS discount, codes AS cur, vals AS val, unsigneds AS unsigned, overs AS overruled, nos AS no`
 }

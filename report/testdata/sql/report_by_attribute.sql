@@ -36,8 +36,8 @@ SELECT array_agg(unit_key) AS keys, array_agg(value) AS texts FROM (SELECT * FRO
               SELECT *, min(valid_from) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER sent_later AS replaced_from
               FROM (
                 SELECT *, CASE WHEN items_total >= 0 AND valid_from IS NULL
-                  AND sequence_at > min(sequence_at) FILTER (WHERE (valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER (alike ORDER BY occurred_at RANGE BETWEEN $6::interval PRECEDING AND $6::interval FOLLOWING)
-                  AND sequence_at > min(sequence_at) FILTER (WHERE (valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER alike + $7::interval THEN sequence_at ELSE coalesce(valid_from, occurred_at) END AS known_at
+                  AND sequence_at > min(sequence_at) FILTER (WHERE (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER (alike ORDER BY occurred_at RANGE BETWEEN $6::interval PRECEDING AND $6::interval FOLLOWING)
+                  AND sequence_at > min(sequence_at) FILTER (WHERE (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER alike + $7::interval THEN sequence_at ELSE coalesce(valid_from, occurred_at) END AS known_at
                 FROM (
                   SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, false AS out_of_range, e.id, coalesce(e.created_at, e.received_at) AS sequence_at, e.created_at IS NULL AS is_unstamped, e.valid_from,
                     e.items_total, e.discounts, e.currency, e.order_id, e.sender, CASE WHEN e.properties ->> $4::text IS NOT NULL THEN (CASE jsonb_typeof(e.properties -> $5::text) WHEN 'number' THEN trim_scale((e.properties -> $5::text)::numeric)::text
@@ -124,8 +124,8 @@ SELECT array_agg(unit_key) AS keys, array_agg(value) AS texts FROM (SELECT * FRO
               SELECT *, min(valid_from) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER sent_later AS replaced_from
               FROM (
                 SELECT *, CASE WHEN items_total >= 0 AND valid_from IS NULL
-                  AND sequence_at > min(sequence_at) FILTER (WHERE (valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER (alike ORDER BY occurred_at RANGE BETWEEN $8::interval PRECEDING AND $8::interval FOLLOWING)
-                  AND sequence_at > min(sequence_at) FILTER (WHERE (valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER alike + $9::interval THEN sequence_at ELSE coalesce(valid_from, occurred_at) END AS known_at
+                  AND sequence_at > min(sequence_at) FILTER (WHERE (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER (alike ORDER BY occurred_at RANGE BETWEEN $8::interval PRECEDING AND $8::interval FOLLOWING)
+                  AND sequence_at > min(sequence_at) FILTER (WHERE (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER alike + $9::interval THEN sequence_at ELSE coalesce(valid_from, occurred_at) END AS known_at
                 FROM (
                   SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, false AS out_of_range, e.id, coalesce(e.created_at, e.received_at) AS sequence_at, e.created_at IS NULL AS is_unstamped, e.valid_from,
                     e.items_total, e.discounts, e.currency, e.order_id, e.sender, CASE WHEN e.properties ->> $6::text IS NOT NULL THEN (CASE jsonb_typeof(e.properties -> $7::text) WHEN 'number' THEN trim_scale((e.properties -> $7::text)::numeric)::text
@@ -425,8 +425,8 @@ SELECT count(*) AS units, count(value) AS known, count(*) FILTER (WHERE value) A
         SELECT *, min(valid_from) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER sent_later AS replaced_from
         FROM (
           SELECT *, CASE WHEN items_total >= 0 AND valid_from IS NULL
-            AND sequence_at > min(sequence_at) FILTER (WHERE (valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER (alike ORDER BY occurred_at RANGE BETWEEN $10::interval PRECEDING AND $10::interval FOLLOWING)
-            AND sequence_at > min(sequence_at) FILTER (WHERE (valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER alike + $11::interval THEN sequence_at ELSE coalesce(valid_from, occurred_at) END AS known_at
+            AND sequence_at > min(sequence_at) FILTER (WHERE (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER (alike ORDER BY occurred_at RANGE BETWEEN $10::interval PRECEDING AND $10::interval FOLLOWING)
+            AND sequence_at > min(sequence_at) FILTER (WHERE (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER alike + $11::interval THEN sequence_at ELSE coalesce(valid_from, occurred_at) END AS known_at
           FROM (
             SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, false AS out_of_range, e.id, coalesce(e.created_at, e.received_at) AS sequence_at, e.created_at IS NULL AS is_unstamped, e.valid_from,
               e.items_total, e.discounts, e.currency, e.order_id, e.sender, CASE WHEN e.properties ->> $8::text IS NOT NULL THEN (CASE jsonb_typeof(e.properties -> $9::text) WHEN 'number' THEN trim_scale((e.properties -> $9::text)::numeric)::text

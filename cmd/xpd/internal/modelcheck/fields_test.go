@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/google/uuid"
-	"github.com/jackc/pgx/v5"
 
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/experiment"
@@ -86,7 +85,8 @@ func TestEventFields_takeEveryPath(t *testing.T) {
 	expect("toEvent in experiment/httpapi/events.go", readStored(sent), values)
 	expect("experiment/pgstore/history.go", testkit.Must(f.client.UnitHistory(ctx, client.Unit(sent.Unit)))(t).Events[0], values)
 
-	export := testkit.Must(http.Get(f.node.URL + "/v1/export/events"))(t)
+	export, err := http.Get(f.node.URL + "/v1/export/events")
+	testkit.NoError(t, err)
 	defer export.Body.Close()
 	var exported map[string]any
 	testkit.NoError(t, json.NewDecoder(export.Body).Decode(&exported))
@@ -122,9 +122,10 @@ func (f *fixture) expectColumns() {
 	}
 	slices.Sort(want)
 	for _, relation := range []string{"event", "event_intake"} {
-		rows := testkit.Must(f.db.Pool.Query(f.t.Context(), `
-SELECT attname::text FROM pg_attribute WHERE attrelid = $1::regclass AND attnum > 0 AND NOT attisdropped ORDER BY attname`, relation))(f.t)
-		if got := testkit.Must(pgx.CollectRows(rows, pgx.RowTo[string]))(f.t); !slices.Equal(got, want) {
+		var got []string
+		testkit.NoError(f.t, f.db.Pool.QueryRow(f.t.Context(), `
+SELECT array_agg(attname::text ORDER BY attname) FROM pg_attribute WHERE attrelid = $1::regclass AND attnum > 0 AND NOT attisdropped`, relation).Scan(&got))
+		if !slices.Equal(got, want) {
 			f.t.Fatalf("%s has the columns %v, but internal/eventfields/fields.go lists %v: check the list and the migration", relation, got, want)
 		}
 	}

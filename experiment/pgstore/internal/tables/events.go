@@ -23,13 +23,13 @@ func eventValuesSQL() string {
 	return `e.id, e.unit_key, e.type, e.occurred_at, e.received_at, e.sender, ` + plainValuesSQL() + `, e.created_at`
 }
 
-// unnestSQL returns a table e with the rows of Events.Args. Each of the additional time columns takes one more argument.
-func unnestSQL(timeColumns ...string) string {
+// unnestSQL returns a table e with the rows of Events.Args. The optional column valid_from takes one more argument.
+func unnestSQL(hasValidFrom bool) string {
 	parameters := `$1::uuid[], $2::uuid[], $3::text[], $4::timestamptz[], $5::timestamptz[], $6::int2[], $7::timestamptz[], ` + plainParametersSQL(numFixedArgs+1)
 	columns := `id, unit_key, type, occurred_at, received_at, sender, created_at, ` + PlainColumnsSQL("")
-	for i, name := range timeColumns {
-		parameters += fmt.Sprintf(`, $%d::timestamptz[]`, numFixedArgs+len(eventfields.Plain())+i+1)
-		columns += `, ` + name
+	if hasValidFrom {
+		parameters += fmt.Sprintf(`, $%d::timestamptz[]`, numFixedArgs+len(eventfields.Plain())+1)
+		columns += `, valid_from`
 	}
 	return `unnest(` + parameters + `) AS e (` + columns + `)`
 }
@@ -41,7 +41,7 @@ const numFixedArgs = 7
 // unit's erasure.
 func unerasedEventsSQL() string {
 	return `(
-	SELECT * FROM ` + unnestSQL() + `
+	SELECT * FROM ` + unnestSQL(false) + `
 	WHERE least(occurred_at, created_at) >= ` + LatestErasureSQL + ` OR least(occurred_at, created_at) >= erased_at(unit_key)
 ) e`
 }
@@ -72,7 +72,7 @@ RETURNING id`
 	// InsertVersionsSQL takes Events.Args and the column valid_from.
 	InsertVersionsSQL = `
 INSERT INTO event_intake (` + EventColumnsSQL() + `, created_at, valid_from)
-SELECT ` + eventValuesSQL() + `, e.valid_from FROM ` + unnestSQL("valid_from")
+SELECT ` + eventValuesSQL() + `, e.valid_from FROM ` + unnestSQL(true)
 
 	// ReplaceEventsSQL takes Events.Args and replaces the stored events that came from a less trusted sender, which has a
 	// higher number. It keeps events whose sender is unknown, and voided events, whose type is in parentheses.
@@ -115,7 +115,7 @@ type Events struct {
 	plain              []plainColumn // see findColumn
 
 	distinctUnits Units
-	latest        map[experiment.UnitKey]time.Time // for each unit, the latest time that unnestEventsSQL compares with an erasure
+	latest        map[experiment.UnitKey]time.Time // for each unit, the latest time that unerasedEventsSQL compares with an erasure
 }
 
 // UnitArgs returns the arguments of InsertEventUnitsSQL.
