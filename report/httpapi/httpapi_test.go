@@ -143,7 +143,7 @@ func send(t *testing.T, req *http.Request, accept ...string) *httptest.ResponseR
 	}}
 	full.Metrics[0].HeadToHead, full.BeatControl, full.Breakdown = []content.HeadToHead{{}}, []string{"blue"}, &content.Breakdown{IsUneven: true}
 	missing := content.MissingMonths{Months: []string{"2026-01"}, OnlyErased: true}
-	full.Breakdown.Missing, full.LeftOut.Erased = &missing, 1
+	full.Breakdown.Missing, full.LeftOut.Erased, full.LeftOut.IsUneven = &missing, 1, true
 	full.Missing = &content.MissingEvents{MissingMonths: missing, Metrics: []string{"m"}, OnlyBaseline: true, SplitOrders: &content.SplitOrders{Months: missing.Months}}
 	full.Analyses = []content.Analysis{{Look: 1, Waiting: true, Metrics: full.Metrics}}
 	full.Method.Plan = &content.Plan{At: new(time.Unix(2, 0)), Next: 50, Shown: content.AnalysisInterim, Analyzed: 25, Overrun: true, Pending: &full.Analyses[0]}

@@ -26,7 +26,7 @@ func (stubReporter) Preview(context.Context, string, content.Settings) (content.
 func (stubReporter) Gist(context.Context, string) (content.Gist, error) {
 	some := []string{"a"}
 	return content.Gist{
-		GeneratedAt: time.Unix(2, 0), NewerDataAt: time.Unix(4, 0), Metric: "m", Change: "+1 %", Days: 1, Troubles: some, Overlaps: some, Disturbed: some,
+		GeneratedAt: time.Unix(2, 0), NewerDataAt: time.Unix(4, 0), Metric: "m", Change: "+1 %", Days: 1, Look: 1, Troubles: some, Overlaps: some, Disturbed: some,
 	}, nil
 }
 

@@ -123,8 +123,9 @@ func TestReports_matchPostgreSQL(t *testing.T) {
 
 func testReportsMatchPostgreSQL(t *testing.T, b *bed) { //nolint:thelper // this is the body of a test
 	const units = 400
-	// ClickHouse computes neither count: overrides always come from PostgreSQL, and only holdout reports count erased IDs.
-	seen := met{"Overridden": true, "Erased": true}
+	// ClickHouse computes neither count: overrides always come from PostgreSQL, and only holdout reports count erased IDs. IsUneven
+	// is derived from the other counts.
+	seen := met{"Overridden": true, "Erased": true, "IsUneven": true}
 	s, d := newShop(b), b.start(metrics(t, usual))
 	revise := func(lines string) {
 		d.Metrics = metrics(t, lines)
