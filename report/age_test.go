@@ -172,6 +172,23 @@ func TestStoredSeries_isDueAfterARestore(t *testing.T) {
 	expect(1, false)
 }
 
+func TestStoredSeries_isDueAfterARefundBeyondItsLastDay(t *testing.T) {
+	t.Parallel()
+	s := newStoredStory(t)
+	s.importEvents(t, newOrder("buyer", "order", dayOf2025(time.March, 3), 100))
+	read := func() content.Series {
+		return testkit.Must(s.Series(t.Context(), content.SeriesQuery{By: content.ByMonth, From: "2025-03-01", To: "2025-04-01"}))(t)
+	}
+	read()
+	s.importEvents(t, newOrder("buyer", "order", dayOf2025(time.May, 3), -100))
+	if got := read(); got.Points[0].Orders != 1 || got.NewerDataAt.IsZero() {
+		t.Errorf("the stored series has %d orders and newer data at %v, want 1 order and newer data", got.Points[0].Orders, got.NewerDataAt)
+	}
+	if s.runKeeper(); read().Points[0].Orders != 0 {
+		t.Error("the refreshed series still has the refunded order")
+	}
+}
+
 func TestStoredReport_ignoresChangesThatCannotAffectIt(t *testing.T) {
 	t.Parallel()
 	s := newStoredStory(t)

@@ -121,7 +121,12 @@ func fillHistory(ctx context.Context, s eventsql.Scope, e experiment.Experiment,
 		return err
 	}
 	history.Design, history.Source = analysis.NewDesign(e, weights), s.Stratified(analysis.StrataOf(e, weights))
-	return history.Fill(ctx, days, c.midnights(days), out)
+	if err := history.Fill(ctx, days, c.midnights(days), out); err != nil {
+		return err
+	}
+	warnings, err := history.WarnOfUnlikeGroups(ctx, func(exposed int64) (*content.Checks, error) { return s.Check(ctx, e, exposed) })
+	out.Warnings = append(out.Warnings, warnings...)
+	return err
 }
 
 // chooseMetrics returns the metrics with the given keys, or all metrics if keys is empty. Goals come first, then

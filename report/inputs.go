@@ -27,18 +27,13 @@ func listInputs(run experiment.Run, s Settings) []inputs.Input {
 	return list
 }
 
-// listSeriesInputs returns the inputs of a time series with the periods of c.
-func listSeriesInputs(run experiment.Run, s Settings, c calendar) []inputs.Input {
-	if !c.to.IsZero() {
-		lastPeriod := c.periodStart(c.to.AddDate(0, 0, -1))
-		s.DateRange.To = midnight(c.addPeriods(lastPeriod, 1), c.zone)
-	}
-	return listInputs(run, s)
-}
-
 // listHoldoutInputs returns the inputs of a holdout report on the days of c. The report cannot find the group of an erased user.
 func listHoldoutInputs(c calendar) []inputs.Input {
-	return slices.Concat(listSeriesInputs(experiment.Run{}, Settings{}, c), []inputs.Input{{Kind: inputs.Assignments}, {Kind: inputs.Erasures}})
+	var s Settings
+	if !c.to.IsZero() {
+		s.DateRange.To = midnight(c.to, c.zone)
+	}
+	return slices.Concat(listInputs(experiment.Run{}, s), []inputs.Input{{Kind: inputs.Assignments}, {Kind: inputs.Erasures}})
 }
 
 // earlierLimit returns the earlier of two limits. The zero time means no limit.

@@ -63,7 +63,7 @@ func (r *Reporter) planSeries(ctx context.Context, q content.SeriesQuery) (plan,
 	}
 	return plan{
 		request: request{Series: &q}, definitions: []any{run.StoppedAt, treatments}, run: run.ID,
-		inputs: listSeriesInputs(run, q.Settings, periods), compute: compute,
+		inputs: listInputs(run, q.Settings), compute: compute, // An order has its final value, so changes after the last period matter too.
 	}, nil
 }
 

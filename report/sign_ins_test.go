@@ -3,6 +3,7 @@ package report_test
 import (
 	"fmt"
 	"math"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -57,6 +58,7 @@ func TestSignIns_onTwoDevices(t *testing.T) {
 			s := newStory(t, func(d *experiment.Definition) { d.Treatments[0].Weight, d.Treatments[1].Weight = tt.a/100, tt.b/100 })
 			s.runStore(t)
 			a, b := s.exposeNewUnits("a", tt.a), s.exposeNewUnits("b", tt.b)
+			s.recordPurchases(s.now().Add(time.Minute), slices.Concat(a[50:70], b[50:70])...)
 			s.advanceClock(time.Hour)
 			// Each group has as many second devices in the other treatment as the other group.
 			for treatment, phones := range map[string][]string{"b": a, "a": b} {
@@ -65,8 +67,11 @@ func TestSignIns_onTwoDevices(t *testing.T) {
 				}
 			}
 			r := s.readCurrentReport()
-			if r.LeftOut.IsUneven != tt.isUneven || strings.HasPrefix(r.Answer, "Unreliable result: the exclusion") != tt.isUneven && r.Metrics[0].Problem == "" {
+			if r.LeftOut.IsUneven != tt.isUneven || strings.HasPrefix(r.Answer, "Unreliable result: the exclusion") != tt.isUneven {
 				t.Errorf("the report excludes %+v and answers %q", r.LeftOut, r.Answer)
+			}
+			if got := s.readHistoryWarnings(); strings.Contains(got, "Unreliable result: the exclusion") != tt.isUneven {
+				t.Errorf("the history has the warnings %q", got)
 			}
 			if got := r.Gist().Outcome == content.OutcomeUntrusted; got != tt.isUneven {
 				t.Errorf("the summary is %+v", r.Gist())
@@ -102,4 +107,21 @@ func TestSignIns_thatChangeTheHoldoutGroup(t *testing.T) {
 		}
 		f.importEvents(t, events...)
 	}
+}
+
+func (s *story) readHistoryWarnings() string {
+	s.t.Helper()
+	return strings.Join(testkit.Must(s.History(s.t.Context(), "button", content.HistoryQuery{}))(s.t).Warnings, " ")
+}
+
+func TestHistory_warnsOfAFailedBalanceCheck(t *testing.T) {
+	t.Parallel()
+	runOnBothEngines(t, nil, func(s *story) {
+		a, b := s.exposeNewUnits("a", 500), s.exposeNewUnits("b", 500)
+		s.recordPurchases(s.now().Add(-day), slices.Concat(a[:20], b[:300])...)
+		s.advanceClock(time.Hour)
+		if got := s.readHistoryWarnings(); !strings.Contains(got, "Unreliable result: the groups already differed before exposure") {
+			s.t.Errorf("the history has the warnings %q", got)
+		}
+	})
 }

@@ -15,7 +15,7 @@ func (r Report) UnitsLeftOut() []string {
 		{r.LeftOut.Overridden, "units shown the value of another experiment"},
 		{r.LeftOut.ExposedAfterStop, "units first exposed after the stop"},
 		{r.LeftOut.Excluded, "units with a manual exclusion"},
-		{r.LeftOut.Erased, "erased IDs, whose group is unknown"},
+		{r.LeftOut.Erased, "erased IDs of any unit type, whose group is unknown"},
 	})
 }
 

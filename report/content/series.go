@@ -100,7 +100,7 @@ type SeriesPoint struct {
 	Date      string `json:"date" jsonschema:"format=date"` // The first day of the period.
 	Treatment string `json:"treatment,omitempty"`           // Set only in the series of an experiment.
 	Sessions  int64  `json:"sessions"`                      // The number of events of the type session.
-	Units     int64  `json:"units"`                         // The number of units with any event.
+	Units     int64  `json:"units"`                         // The number of units with any event, including a refund or a correction that was sent as a purchase event.
 	Events    *int64 `json:"events,omitempty"`              // The number of events of the requested type.
 	Orders    int64  `json:"orders"`                        // Orders placed in the period, except those later cancelled or refunded in full.
 	Buyers    int64  `json:"buyers"`                        // The number of units that placed those orders.

@@ -145,13 +145,16 @@ func (r Report) listWorseTreatments(m Metric) (treatments []string) {
 }
 
 // describeHarm returns the problems of m, if m is a guardrail. The console takes the prefix "harms " as a statement about the run's
-// outcome, also in stored summaries. If a treatment has won without harm, the phrases therefore start with the harmful treatments.
+// outcome, also in stored summaries. If a treatment leads without harm, the phrases therefore start with the harmful treatments.
 func (r Report) describeHarm(m Metric) (phrases []string) {
 	if m.DefinedAs == nil || !m.DefinedAs.Guardrail {
 		return nil
 	}
 	harmful := r.listWorseTreatments(m)
 	hasHarmlessWinner := slices.Contains(r.BeatControl, r.Winner) && !slices.Contains(harmful, r.Winner)
+	if c, reason := r.rankByFirstGoal(); reason == "" && r.Winner == "" && c.leader != nil { // The summary features the leader.
+		hasHarmlessWinner = !slices.ContainsFunc(c.better, func(better Result) bool { return slices.Contains(harmful, better.Treatment) })
+	}
 	if len(harmful) > 0 && !hasHarmlessWinner {
 		return []string{"harms " + m.Metric}
 	}

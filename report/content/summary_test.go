@@ -37,6 +37,10 @@ func TestGist_namesEveryLoss(t *testing.T) {
 		if g := r.Gist(); !slices.Equal(g.Troubles, []string{c.trouble}) || !strings.Contains(g.Answer, c.answer) {
 			t.Errorf("%s: the summary has the problems %q and the answer %q, want %q and %q", name, g.Troubles, g.Answer, c.trouble, c.answer)
 		}
+		r.StoppedAt, r.Winner, r.BeatControl = nil, "", nil
+		if g := r.Gist(); !slices.Equal(g.Troubles, []string{c.trouble}) {
+			t.Errorf("%s: before the stop, the summary has the problems %q, want %q", name, g.Troubles, c.trouble)
+		}
 	}
 }
 

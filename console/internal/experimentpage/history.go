@@ -74,7 +74,7 @@ func serveHistory(v *web.Visit) error {
 		q.Settings.Afresh = recompute
 		h, err := v.API.Reports().History(ctx, e.Key, q)
 		if err == nil {
-			history, v.Missing = &h, h.Warnings
+			history, v.Missing = &h, web.FindMissingInHistory(h)
 		}
 		return web.ResultAge{Watermark: h.GeneratedAt, NewerDataAt: h.NewerDataAt}, err
 	})

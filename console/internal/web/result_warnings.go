@@ -28,7 +28,20 @@ func FindMissingInReport(r content.Report) MissingEvents {
 	if warning := r.Breakdown.Warning(); warning != "" {
 		warnings = append(warnings, warning)
 	}
+	for _, m := range r.Metrics {
+		if slices.ContainsFunc(m.Results, func(result content.Result) bool { return result.Weighted != nil && len(result.Steps) > 0 }) {
+			warnings = append(warnings, "The weights have changed, and the steps of the funnel "+m.Metric+" are plain counts, so their shares can differ without an effect.")
+		}
+	}
 	return warnings
+}
+
+// FindMissingInHistory returns the warnings that a download of h must repeat.
+func FindMissingInHistory(h content.History) MissingEvents {
+	if mismatch := h.SplitText(); mismatch != "" {
+		return append(MissingEvents{mismatch}, h.Warnings...)
+	}
+	return h.Warnings
 }
 
 // missingMonthsPattern matches the text of content.MissingMonths.Describe. A series also has other problems, such as an unknown event type.

@@ -70,6 +70,23 @@ func (p History) Fill(ctx context.Context, days, starts []time.Time, out *conten
 	return nil
 }
 
+// WarnOfUnlikeGroups returns a warning for each check of the report that finds the groups not comparable. runChecks takes the number of
+// exposed units.
+func (p History) WarnOfUnlikeGroups(ctx context.Context, runChecks func(exposed int64) (*content.Checks, error)) (warnings []string, err error) {
+	counts, err := p.Source.Counts(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if hasUnevenConflicts(p.e.Treatments, counts) {
+		warnings = append(warnings, "Unreliable result: the exclusion of units with two treatments affects the groups unevenly. Use --conflicting for a valid result.")
+	}
+	checks, err := runChecks(content.Report{Treatments: p.countTreatments(counts)}.Exposed())
+	if checks != nil && checks.Before.Alarm {
+		warnings = append(warnings, "Unreliable result: the groups already differed before exposure. The report has the details.")
+	}
+	return warnings, err
+}
+
 // metricsOnDay returns all metrics as of the end of the ith reported day. In a run with a group sequential test, it also
 // clears the decision rule of the goals, so that they get no verdict.
 func (p History) metricsOnDay(byMetric map[string]dailyMetric, i int) []content.Metric {

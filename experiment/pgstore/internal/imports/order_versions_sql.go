@@ -18,7 +18,7 @@ import (
 
 const (
 	reusedIDWarning = "another order has the same ID, or the order has both a new buyer and a new time; " +
-		"if the orders come from different tables, give each table's IDs a prefix, or else the orders can replace each other"
+		"if the orders come from different tables, give each table's IDs a prefix, or else the orders can replace each other; if they are one order, it can count for both buyers"
 
 	// findAbsentSQL takes anonymous order IDs. It returns the zero-based indexes of the removed orders, and those of the anonymous orders.
 	findAbsentSQL = `
