@@ -224,18 +224,20 @@ func diffResponses(before, after map[string]any, extra ...cmp.Option) string {
 	}, cmp.Ignore()))
 }
 
-// isRecalibrated reports whether p leads to a figure that the robust tests have corrected since format 5. The estimates and the
-// textbook tests, apart from the test of a quantile, must stay the same.
+// isRecalibrated reports whether p leads to a figure that was corrected since format 5, mostly by the robust tests. The other estimates
+// and the textbook tests, apart from the test of a quantile, must stay the same.
 func isRecalibrated(p cmp.Path) bool {
 	var keys []string
-	isQuantile := false
+	isQuantile, isFunnel, hasQuantileCap := false, false, false
 	for _, step := range p {
 		if field, ok := step.(cmp.MapIndex); ok {
 			keys = append(keys, field.Key().String())
 		}
 		if _, is := step.Values(); is.IsValid() {
 			object, _ := reflect.TypeAssert[map[string]any](is)
-			isQuantile = isQuantile || object["kind"] == "quantile"
+			definition, _ := object["defined_as"].(map[string]any)
+			isQuantile, isFunnel = isQuantile || object["kind"] == "quantile", isFunnel || object["kind"] == "funnel"
+			hasQuantileCap = hasQuantileCap || definition["cap_quantile"] != nil
 		}
 	}
 	hasAny := func(names ...string) bool {
@@ -247,7 +249,9 @@ func isRecalibrated(p cmp.Path) bool {
 		return last == "p" || last == "share" || last == "interval"
 	case isQuantile && hasAny("comparison") && (last == "p" || last == "statistic" || last == "interval"):
 		return true
-	case isQuantile && last == "before_exposure": // The releases always reported 0 for a quantile.
+	case hasQuantileCap && hasAny("segments"): // The releases computed a cap for each segment.
+		return hasAny("cap", "capped", "value", "variance", "comparison")
+	case isQuantile && last == "before_exposure", isFunnel && hasAny("left_out") && last != "left_out": // The releases always reported 0.
 		was, _ := p.Last().Values()
 		return was.IsValid() && was.Interface() == 0.0
 	}
