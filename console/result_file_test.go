@@ -116,7 +116,8 @@ func TestResult_analysesAndWarnings(t *testing.T) {
 	checkOmits(t, page, "buyers is worse")
 }
 
-// A download keeps its released header row, although the page has different headings. A stored result adds its age at the end.
+// A download keeps its released header row, although the page has different headings. A stored result adds its age at the end, and the
+// history adds a warning, because its run has a sample ratio mismatch.
 func TestDownloads_keepReleasedHeaders(t *testing.T) {
 	t.Parallel()
 	api := newService(t)
@@ -127,11 +128,11 @@ func TestDownloads_keepReleasedHeaders(t *testing.T) {
 	checkContains(t, s.readPageText(page+"/history?wait=1"), "New units: blue", "buyers: green vs. control 95 % confidence interval")
 	for path, want := range map[string]string{
 		"?download=took-part.csv":    "Treatment,Should be,Is,Assigned,Saw it",
-		"/history?download=days.csv": "Day,New in blue,New in green,buyers: green against the control,Change in,Interval from,Interval to",
+		"/history?download=days.csv": "Day,New in blue,New in green,buyers: green against the control,Change in,Interval from,Interval to,Warning",
 		"?download=buyers.csv": "Treatment,Value,Currency,Units,Converted,Weighted,Control in the same periods," +
 			"Against the control,Change in,Verdict,Interval from,Interval to,p,Likely better",
 	} {
-		if got := strings.Join(s.downloadCSV(t, page+path)[0], ","); strings.TrimSuffix(got, ",Data as of") != want {
+		if got := strings.Join(s.downloadCSV(t, page+path)[0], ","); strings.Replace(got, ",Data as of", "", 1) != want {
 			t.Errorf("%s has the header %q, want %q", path, got, want)
 		}
 	}
