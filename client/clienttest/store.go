@@ -95,7 +95,7 @@ func (s store) Record(_ context.Context, events []experiment.Event) ([]experimen
 			continue
 		}
 		s.recorded[e.ID], out[i].Outcome = true, experiment.EventAccepted
-		e.CreatedAt = time.Time{} // Tests compare the events with those that they have sent, before an SDK stamped them.
+		e.CreatedAt = time.Time{} // Omit the creation stamp that an SDK adds, so that a stored event equals the event that a test has sent.
 		s.events = append(s.events, eventfields.Encode(e))
 	}
 	return out, nil
