@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
+	"runtime/debug"
 	"testing"
 	"time"
 
@@ -107,6 +108,9 @@ func TestImport_constantMemory(t *testing.T) { //nolint:paralleltest // the memo
 	if testing.Short() {
 		t.Skip("imports many lines")
 	}
+	// With frequent collections, the peak is close to the live heap, whatever value GOGC has.
+	defer debug.SetGCPercent(debug.SetGCPercent(25))
+	runtime.GC()
 	heap, sys := importGenerated(t, 30_000)
 	t.Logf("heap %d MiB, from the system %d MiB", heap>>20, sys>>20)
 	if heap > maxHeap/2 {
