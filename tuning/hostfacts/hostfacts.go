@@ -5,14 +5,13 @@ package hostfacts
 
 import (
 	"fmt"
-	"math"
 	"os"
-	"path"
 	"path/filepath"
 	"runtime"
 	"strconv"
 	"strings"
 
+	"github.com/xpd-platform/xpd/internal/cgroup"
 	"github.com/xpd-platform/xpd/tuning"
 )
 
@@ -44,9 +43,12 @@ func readHost(root string, cpus int) (tuning.Host, error) {
 	if err != nil {
 		return tuning.Host{}, err
 	}
-	group := findCgroups(root)
+	groups := cgroup.Find(root)
+	if quota := groups.CPUQuota(); quota.CPUs > 0 {
+		cpus = min(cpus, int(quota.CPUs))
+	}
 	h := tuning.Host{
-		Memory: min(memory, group.memoryLimit()), CPUs: max(1, min(cpus, group.cpuLimit())),
+		Memory: min(memory, groups.MemoryLimit()), CPUs: max(1, cpus),
 		Container: isContainer(root), Kernel: map[string]string{}, HugePages: selectedOption(readText(root, "sys/kernel/mm/transparent_hugepage/enabled")),
 	}
 	for _, name := range tuning.Sysctls() {
@@ -105,73 +107,4 @@ func isContainer(root string) bool {
 		}
 	}
 	return strings.Contains("\x00"+readText(root, "proc/self/environ"), "\x00KUBERNETES_SERVICE_HOST=")
-}
-
-// cgroupLimits reads the resource limits of cgroup v1 or v2. Every ancestor group can impose a stricter limit.
-type cgroupLimits struct {
-	root                    string
-	memoryGroups, cpuGroups []string // the directories of this process's cgroups and their ancestors, relative to root
-}
-
-func findCgroups(root string) cgroupLimits {
-	l := cgroupLimits{root: root}
-	for line := range strings.Lines(readText(root, "proc/self/cgroup")) {
-		fields := strings.SplitN(strings.TrimSpace(line), ":", 3) //nolint:mnd // the fields are hierarchy ID, controllers and path
-		if len(fields) != 3 {                                     //nolint:mnd // see above
-			continue
-		}
-		controllers := strings.SplitSeq(fields[1], ",")
-		for c := range controllers {
-			switch c {
-			case "":
-				l.memoryGroups = append(l.memoryGroups, cgroupAncestors("sys/fs/cgroup", fields[2])...)
-				l.cpuGroups = append(l.cpuGroups, cgroupAncestors("sys/fs/cgroup", fields[2])...)
-			case "memory":
-				l.memoryGroups = append(l.memoryGroups, cgroupAncestors("sys/fs/cgroup/memory", fields[2])...)
-			case "cpu":
-				l.cpuGroups = append(l.cpuGroups, cgroupAncestors("sys/fs/cgroup/cpu", fields[2])...)
-			}
-		}
-	}
-	return l
-}
-
-// cgroupAncestors returns the directory of a cgroup and those of its ancestors. In a container, the path may be the
-// host's, and then only the top directory exists.
-func cgroupAncestors(top, group string) []string {
-	dirs := []string{}
-	for dir := path.Join(top, group); len(dir) > len(top); dir = path.Dir(dir) {
-		dirs = append(dirs, dir)
-	}
-	return append(dirs, top)
-}
-
-// memoryLimit returns the strictest memory limit in bytes, or math.MaxInt64 if there is none.
-func (l cgroupLimits) memoryLimit() int64 {
-	limit := int64(math.MaxInt64)
-	for _, dir := range l.memoryGroups {
-		for _, name := range []string{"memory.max", "memory.limit_in_bytes"} {
-			if n, err := strconv.ParseInt(readText(l.root, path.Join(dir, name)), 10, 64); err == nil && n > 0 {
-				limit = min(limit, n)
-			}
-		}
-	}
-	return limit
-}
-
-// cpuLimit returns the strictest CPU quota in whole CPUs, rounded down, or math.MaxInt if there is none.
-func (l cgroupLimits) cpuLimit() int {
-	limit := math.MaxInt
-	for _, dir := range l.cpuGroups {
-		quota, period, _ := strings.Cut(readText(l.root, path.Join(dir, "cpu.max")), " ")
-		if quota == "" {
-			quota, period = readText(l.root, path.Join(dir, "cpu.cfs_quota_us")), readText(l.root, path.Join(dir, "cpu.cfs_period_us"))
-		}
-		q, err := strconv.Atoi(quota)
-		p, err2 := strconv.Atoi(period)
-		if err == nil && err2 == nil && q > 0 && p > 0 {
-			limit = min(limit, q/p)
-		}
-	}
-	return limit
 }
