@@ -94,7 +94,7 @@ func (p *purchaseSender) correct(v shopmodel.Version) {
 	first, event := p.current.Versions[0], purchaseOf(v)
 	hasStamp := p.path.events == viaQueue || p.path.events == viaTrack
 	switch {
-	case p.last().Status != shopmodel.Paid || p.oneIn(2):
+	case p.last().Status != shopmodel.Paid || p.oneIn(2) || p.repeatsArchivedRow(v):
 		p.timestamp, v.ChangedAt = v.At, v.At
 	case hasStamp:
 		v.ChangedAt = v.At
@@ -109,6 +109,14 @@ func (p *purchaseSender) correct(v shopmodel.Version) {
 	p.sendEvent(event, v.At)
 }
 
+// repeatsArchivedRow reports whether a file would return to an earlier total that may be archived. xpd takes such a row for the archived row
+// itself, and warns about it.
+func (p *purchaseSender) repeatsArchivedRow(v shopmodel.Version) bool {
+	round := roundOf(v.At)
+	isArchived := slices.ContainsFunc([]int{earlyArchiveRound, lateArchiveRound}, func(from int) bool { return round > from && round <= from+archivedRounds })
+	return p.isFile() && isArchived && slices.ContainsFunc(p.current.Versions, func(earlier shopmodel.Version) bool { return earlier.Amounts == v.Amounts })
+}
+
 // canMove reports whether a file can name another user for the order, with the same timestamp and total.
 func (p *purchaseSender) canMove(v shopmodel.Version) bool {
 	last := p.last()
@@ -118,7 +126,6 @@ func (p *purchaseSender) canMove(v shopmodel.Version) bool {
 	isNewUser := !slices.ContainsFunc(p.orders, func(o *shopmodel.Order) bool { return accountOf(o.Versions[0].Buyer) == accountOf(v.Buyer) })
 	// xpd moves no orders of a file that has one order ID under two buyers.
 	hasRefundInFile := slices.ContainsFunc(p.row.Refunds, func(r shopmodel.Refund) bool { return roundOf(r.At) == roundOf(v.At) })
-	// xpd does not recognize every move of an order that is archived.
 	return p.isFile() && isSameRow && isLinked && isNewUser && !hasRefundInFile
 }
 

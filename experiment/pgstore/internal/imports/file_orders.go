@@ -27,7 +27,10 @@ const (
 	outdatedRowWarning    = "the row was skipped, because a trigger, a query or a file with times of change has changed the order after the row's time; " +
 		"to correct the order, load the row with --changed-at-column"
 	refundedTotalWarning = "the total changed, and the order's earlier refunds are still subtracted; if the new total already includes a refund, void that refund"
-	stoppedRunWarning    = "the correction applies from now, so stopped experiments keep the earlier total and buyer; " +
+	// xpd cannot tell such a row from the restore of an archive by its original files.
+	archivedOrderWarning = "the order is archived, so a row that equals an archived row counts as that row, and not as a correction; " +
+		"if the order has changed back to an earlier total, load the file again after the restore"
+	stoppedRunWarning = "the correction applies from now, so stopped experiments keep the earlier total and buyer; " +
 		"if the earlier load was wrong, load the file again with the order's time as --changed-at-column, or as a feed's changed_at"
 )
 
@@ -287,6 +290,10 @@ func correctOrders(
 	if err != nil {
 		return rest, result, err
 	}
+	archived, err := findArchivedOrders(ctx, tx, orders)
+	if err != nil {
+		return rest, result, err
+	}
 	leftBehind, err := moveOrders(ctx, tx, moved, now)
 	rest.moved = moved
 	result.Corrected, result.Moved, result.Remarks = len(changed), len(moved), slices.Concat(
@@ -294,7 +301,7 @@ func correctOrders(
 		describeOrders(unrestorable, "reports ignore the row, because an earlier load moved the order to another buyer, and xpd cannot identify that buyer; "+
 			"to restore the order, void the other buyer's purchase and give the row a later timestamp"),
 		describeOrders(duplicateIDs, "the file has the order ID under several units, so each unit has its own order, and xpd corrected no buyers in this batch"),
-		describeOrders(ambiguous, ambiguousBuyerWarning),
+		describeOrders(ambiguous, ambiguousBuyerWarning), describeOrders(archived, archivedOrderWarning),
 		describeOrders(cancelled, "a cancellation with the same timestamp still applies; to undo the cancellation, give the row a later timestamp"),
 		describeOrders(leftBehind, "the earlier buyer keeps refunds or purchases that were sent through the API; send the refunds again with the new buyer"),
 	)

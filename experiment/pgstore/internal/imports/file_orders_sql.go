@@ -258,6 +258,24 @@ func findOrdersOfStoppedRuns(ctx context.Context, tx pgx.Tx, orders []*fileOrder
 	return found, nil
 }
 
+// findArchivedOrders returns the IDs of the orders that have totals in an archive.
+func findArchivedOrders(ctx context.Context, tx pgx.Tx, orders []*fileOrder) (found []string, err error) {
+	var ids, unitTypes []string
+	for _, o := range orders {
+		ids, unitTypes = append(ids, o.Order), append(unitTypes, o.Unit.Type)
+	}
+	err = tx.QueryRow(ctx, `
+SELECT ARRAY(
+	SELECT DISTINCT e.order_id FROM unnest($1::text[], $2::text[]) e (order_id, unit_type), LATERAL (SELECT e.unit_type) u (type)
+	WHERE EXISTS (SELECT FROM removed_order)
+		AND EXISTS (SELECT FROM removed_order WHERE hash = `+ordertable.AnonymousIDSQL+`::uuid AND NOT is_anonymous OFFSET 0)
+	ORDER BY 1)`, ids, unitTypes).Scan(&found)
+	if err != nil {
+		return nil, fmt.Errorf("find the archived orders of the batch: %w", err)
+	}
+	return found, nil
+}
+
 // listScanTargets returns the fields of t for totalColumnsSQL, without the order ID.
 func listScanTargets(t *orderTotal) []any {
 	return []any{

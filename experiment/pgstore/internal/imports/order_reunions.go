@@ -3,7 +3,6 @@ package imports
 import (
 	"context"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
@@ -56,7 +55,7 @@ func ReuniteRestoredOrders(ctx context.Context, tx pgx.Tx, keys []tables.OrderKe
 		redatings.queue(b)
 		o.queueTimelines(b, l)
 		if !o.isFromTable(l) {
-			o.queueFileMove(b, l)
+			o.queueFileMoves(b, l)
 		}
 	})
 }
@@ -108,27 +107,5 @@ func (o *storedOrder) queueTimelines(b *pgx.Batch, l orderLookup) {
 			since, until = append(since, zeronull.Timestamptz(t.since)), append(until, zeronull.Timestamptz(t.until))
 		}
 		b.Queue(followTimelineSQL, units, orders, since, until, o.isFromTable(l))
-	}
-}
-
-// queueFileMove repeats what correctOrders would have done, if a file has given an order to another buyer while the order was archived.
-func (o *storedOrder) queueFileMove(b *pgx.Batch, l orderLookup) {
-	if len(o.holders) < 2 {
-		return
-	}
-	orders := []string{l.order}
-	takeFrom := func(h *orderHolder, at time.Time) {
-		b.Queue(copyFileTotalsSQL, orders, [][16]byte{h.unit}, at)
-		b.Queue(retypeTotalsSQL, orders, [][16]byte{h.unit}, experiment.EventPurchase, movedType)
-	}
-	earlier, next := o.holders[0], o.holders[1]
-	row, lastArrival := next.totals[0], earlier.findLastSent().ReceivedAt
-	isSameOrder := slices.ContainsFunc(earlier.totals, func(t storedTotal) bool { return t.OccurredAt.Equal(row.OccurredAt) && t.hasSameAmount(row.orderTotal) })
-	switch leftAt := o.leftAt[earlier.unit]; {
-	case leftAt.After(lastArrival) && !earlier.hasVersions(l.unitType): // The order has moved without its archived totals.
-		takeFrom(earlier, leftAt)
-	case len(o.holders) == 2 && !next.hasVersions(l.unitType) && isSameOrder && row.ReceivedAt.Sub(lastArrival) > sameBatchWithin:
-		takeFrom(earlier, row.ReceivedAt)
-		b.Queue(dateMovedTotalsSQL, orders, [][16]byte{next.unit}, row.ReceivedAt)
 	}
 }
