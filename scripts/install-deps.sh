@@ -14,7 +14,7 @@
 #   backups     pgBackRest, the AWS CLI and the packages of extensions
 #   extensions  pg_cron, PostGIS and, if this Debian release has it, pgvector
 #   soak        pgBackRest and PgBouncer
-#   faults      PgBouncer
+#   faults      pgBackRest and PgBouncer
 #   compat      pgBackRest, PgBouncer, and PostgreSQL 15, which all releases support
 #   cluster     the packages of test, sdks, endpoints, compat and patroni, Chromium, Ansible and ansible-lint
 #   clickhouse  the ClickHouse server, without a service, if this Debian release has one
@@ -187,7 +187,7 @@ missing_packages() {
     need chromium ansible-lint
     command -v ansible-community >/dev/null || echo ansible
   fi
-  if is_for backups compat cluster servers soak; then
+  if is_for backups compat cluster faults servers soak; then
     need pgbackrest
   fi
   if is_for patroni cluster; then # Patroni's service does not start without /etc/patroni/config.yml

@@ -285,10 +285,10 @@ func (ck *checker) checkSlots(r pgcluster.Report) {
 		var remedy string
 		switch {
 		case managed && s.Lost:
-			continue // xpd recreates the slot and reclones its node.
+			continue // xpd recreates the slot, and its node catches up or is cloned.
 		case managed:
 			remedy = fmt.Sprintf("bring back %[1]s, or remove it with pgctl node remove %[1]s; "+
-				"beyond max_slot_wal_keep_size, the WAL is released, and xpd reclones %[1]s when it returns", id)
+				"beyond max_slot_wal_keep_size, the WAL is released, and %[1]s must catch up from a backup repository or be cloned", id)
 		case s.Lost:
 			problem = fmt.Sprintf("replication slot %s has lost the WAL that it retained, so its consumer cannot continue", s.Slot)
 			remedy = fmt.Sprintf("restart the consumer with a new slot, and drop this slot: SELECT pg_drop_replication_slot('%s')", s.Slot)

@@ -198,13 +198,13 @@ var errSettingsTooLow = errors.New("the standby was stopped because some setting
 // stepEndOfWAL is the step that awaitEndOfWAL reports. replayUnblocker recognizes the step by this text.
 const stepEndOfWAL = "replaying its local WAL to the end"
 
-// awaitEndOfWAL waits until a standby that has not streamed since its start has replayed all of its local WAL. A
-// standby that has streamed already knows its receive position.
+// awaitEndOfWAL waits until a standby has replayed all of its local WAL, including segments from the backup repository. A
+// standby that has streamed its latest WAL already knows its receive position.
 func (rc *recruiter) awaitEndOfWAL(ctx context.Context) error {
 	return pollUntil(ctx, 2*time.Millisecond, func(ctx context.Context) (bool, error) {
 		var atEnd bool
 		err := rc.work.queryRow(ctx, `
-SELECT pg_last_wal_receive_lsn() IS NOT NULL OR EXISTS (
+SELECT (pg_last_wal_receive_lsn() >= pg_last_wal_replay_lsn()) IS TRUE OR EXISTS (
 	SELECT FROM pg_stat_activity
 	WHERE backend_type = 'startup' AND wait_event IN ('RecoveryRetrieveRetryInterval', 'RecoveryWalStream'))`, &atEnd)
 		if err != nil {

@@ -9,16 +9,10 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/xpd-platform/xpd/pgcluster"
-	"github.com/xpd-platform/xpd/pgcluster/internal/postmaster"
 )
 
 // This file has the steps that only a cluster with two sites needs. The relay is the node of the standby site that streams
 // from the active site. See docs/internals/decisions/standby-site.md.
-
-// walFetcher is the optional part of [Backups] with which a relay catches up.
-type walFetcher interface {
-	FetchWAL(ctx context.Context, l pgcluster.Lineage, from pgcluster.LSN) (segments int, err error)
-}
 
 // cascades reports whether the upstream of the follow order o is a relay, which is a standby itself.
 func cascades(o pgcluster.Order) bool { return o.Site.Source != "" && !o.IsForRelay() }
@@ -37,52 +31,6 @@ func (j *joiner) serveCascade(ctx context.Context) error {
 		return err
 	}
 	return j.conf.apply(func(s *settings) { s.Serving = true })
-}
-
-// maxStuckRounds is the number of consecutive diagnoses without progress after which a node of a standby site is cloned.
-const maxStuckRounds = 5
-
-// streamRepair tracks the attempts to get a node of a standby site to stream.
-type streamRepair struct {
-	log         postmaster.LogOffset // the start of the messages that have not been examined
-	position    pgcluster.LSN        // the end of the WAL at the last diagnosis
-	stuckRounds int
-}
-
-// repairStream examines why the node does not stream, and removes the cause if it can. It reports whether only a clone can help.
-func (j *joiner) repairStream(ctx context.Context, o pgcluster.Order, repair *streamRepair) (needsClone bool) {
-	walIsGone := slices.ContainsFunc(j.dialer.version().WALGone, repair.log.Contains)
-	if o.Site.Source == "" {
-		return walIsGone
-	}
-	// Such a node has the history file of an abandoned timeline, which PostgreSQL will not leave.
-	wrongTimeline := repair.log.Contains("is not a child of database system timeline")
-	position := j.publisher.Report().Position.LSN
-	if repair.stuckRounds++; position != repair.position || (!walIsGone && !wrongTimeline) {
-		repair.stuckRounds = 0
-	}
-	switch {
-	case walIsGone:
-		j.fetchArchivedWAL(ctx, o, position)
-	case repair.log.Contains(slotInUse):
-		j.evictFormerRelay(ctx, o)
-	}
-	repair.log, repair.position = j.postmaster.MarkLog(), position
-	return repair.stuckRounds >= maxStuckRounds
-}
-
-// fetchArchivedWAL copies the next WAL from the backup repository, where the server finds it when it retries.
-func (j *joiner) fetchArchivedWAL(ctx context.Context, o pgcluster.Order, from pgcluster.LSN) {
-	fetcher, ok := j.backups.(walFetcher)
-	if !ok {
-		return
-	}
-	j.publisher.setStep("catching up from the backup repository")
-	if segments, err := fetcher.FetchWAL(ctx, o.Lineage, from); segments > 0 {
-		j.log.InfoContext(ctx, "copied WAL from the backup repository", "from", from, "segments", segments)
-	} else {
-		j.log.WarnContext(ctx, "neither the upstream nor a backup repository provides the next WAL", "from", from, "error", err)
-	}
 }
 
 // slotInUse is part of the error with which an upstream refuses a second session on a replication slot.

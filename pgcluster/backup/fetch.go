@@ -3,6 +3,7 @@ package backup
 import (
 	"context"
 	"errors"
+	"fmt"
 
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/pgcluster/internal/wal"
@@ -12,8 +13,12 @@ import (
 const maxFetchedBytes = 256 << 20
 
 // FetchWAL copies archived WAL of the timeline history l into pg_wal of the local standby, starting at the position from. It
-// uses the first repository that has such WAL, and returns the number of copied segments.
+// uses the first repository that has such WAL, and returns the number of copied segments. It returns [errors.ErrUnsupported] if
+// backups are disabled.
 func (r *Runner) FetchWAL(ctx context.Context, l pgcluster.Lineage, from pgcluster.LSN) (int, error) {
+	if r.Goal().Plan == nil {
+		return 0, fmt.Errorf("backups are disabled: %w", errors.ErrUnsupported)
+	}
 	tool := r.currentTool()
 	if tool == nil {
 		return 0, errNoRepository

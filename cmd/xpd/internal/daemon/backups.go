@@ -100,7 +100,7 @@ func (b *backups) Clone(ctx context.Context, data string, l pgcluster.Lineage, p
 	return b.runner.Clone(ctx, data, l, progress)
 }
 
-// FetchWAL lets a node of a standby site catch up from the backup repositories.
+// FetchWAL lets a standby catch up from the backup repositories.
 func (b *backups) FetchWAL(ctx context.Context, l pgcluster.Lineage, from pgcluster.LSN) (int, error) {
 	return b.runner.FetchWAL(ctx, l, from)
 }

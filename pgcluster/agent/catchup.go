@@ -1,0 +1,77 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/xpd-platform/xpd/pgcluster"
+	"github.com/xpd-platform/xpd/pgcluster/internal/postmaster"
+)
+
+// A standby whose upstream no longer has the next WAL catches up from the backup repository. The agent copies the segments into pg_wal
+// as part of a follow order. A restore_command would keep fetching WAL after the standby has pledged to a new epoch.
+
+// walFetcher is the optional part of [Backups] with which a standby catches up. FetchWAL returns [errors.ErrUnsupported] if backups are disabled.
+type walFetcher interface {
+	FetchWAL(ctx context.Context, l pgcluster.Lineage, from pgcluster.LSN) (segments int, err error)
+}
+
+// maxStuckRounds is the number of consecutive diagnoses without progress after which a standby is cloned.
+const maxStuckRounds = 5
+
+// streamRepair tracks the attempts to get a standby to stream.
+type streamRepair struct {
+	log         postmaster.LogOffset // the start of the messages that have not been examined
+	position    pgcluster.LSN        // the end of the WAL at the last diagnosis
+	stuckRounds int
+}
+
+// repairStream examines why the node does not stream, and removes the cause if it can. It reports whether only a clone can help.
+func (j *joiner) repairStream(ctx context.Context, o pgcluster.Order, repair *streamRepair) (needsClone bool) {
+	isStandbySite := o.Site.Source != ""
+	walIsGone := slices.ContainsFunc(j.dialer.version().WALGone, repair.log.Contains)
+	// Such a node has the history file of an abandoned timeline, which PostgreSQL will not leave.
+	wrongTimeline := isStandbySite && repair.log.Contains("is not a child of database system timeline")
+	position := j.publisher.Report().Position.LSN
+	if repair.stuckRounds++; position != repair.position || (!walIsGone && !wrongTimeline) {
+		repair.stuckRounds = 0
+	}
+	switch {
+	case walIsGone:
+		// The relay of a standby site may still obtain the WAL for the other nodes.
+		if err := j.fetchArchivedWAL(ctx, o, position); errors.Is(err, errors.ErrUnsupported) && !isStandbySite {
+			return true
+		}
+	case repair.log.Contains(slotInUse):
+		j.evictFormerRelay(ctx, o)
+	}
+	repair.log, repair.position = j.postmaster.MarkLog(), position
+	return repair.stuckRounds >= maxStuckRounds
+}
+
+// fetchArchivedWAL copies the next WAL from the backup repository, where the server finds it when it retries.
+func (j *joiner) fetchArchivedWAL(ctx context.Context, o pgcluster.Order, from pgcluster.LSN) error {
+	fetcher, ok := j.backups.(walFetcher)
+	if !ok {
+		return errors.ErrUnsupported
+	}
+	j.publisher.setStep("catching up from the backup repository")
+	segments, err := fetcher.FetchWAL(ctx, o.Lineage, from)
+	if segments > 0 {
+		j.log.InfoContext(ctx, "copied WAL from the backup repository", "from", from, "segments", segments)
+		j.awaitReplayBeyond(ctx, from)
+	} else {
+		j.log.WarnContext(ctx, "neither the upstream nor a backup repository provides the next WAL", "from", from, "error", err)
+	}
+	return err
+}
+
+// awaitReplayBeyond waits briefly until the server has found the copied WAL, even if a new order has ended ctx. A recruit order could
+// otherwise take the server's pause between two retries for the end of its WAL.
+func (j *joiner) awaitReplayBeyond(ctx context.Context, from pgcluster.LSN) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 500*time.Millisecond)
+	defer cancel()
+	_ = j.publisher.await(ctx, func(r pgcluster.Report) (bool, error) { return r.Replayed > from, nil }) // The WAL may hold no further record.
+}

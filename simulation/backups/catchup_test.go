@@ -1,0 +1,81 @@
+package backups_test
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/xpd-platform/xpd/internal/testkit"
+	"github.com/xpd-platform/xpd/pgcluster"
+	"github.com/xpd-platform/xpd/simulation/faulttest"
+	"github.com/xpd-platform/xpd/simulation/localcluster"
+)
+
+// A standby that returns after its slot was lost catches up from the backup repository, and is then fit to be the primary. If the
+// repository lacks a segment too, the standby is cloned.
+func TestF41_StandbyCatchesUpFromTheRepository(t *testing.T) {
+	t.Parallel()
+	faulttest.Slow(t)
+	b := newBed(t, localcluster.Options{Settings: []string{
+		"archive_mode=on", "max_slot_wal_keep_size=16MB", "wal_keep_size=0", "max_wal_size=32MB", "min_wal_size=32MB",
+	}}).start()
+	repository := b.makeRepositoryDir()
+	b.pgctl("backup", "set", "-y", "--test-every=0", "--repository", repository)
+	b.awaitAnyBackup(time.Time{})
+
+	standby := b.findStandby()
+	before := b.statData(standby)
+	b.loseSlot(standby, repository, "first")
+	testkit.NoError(t, b.StartNode(standby))
+	b.ready()
+	if !os.SameFile(before, b.statData(standby)) {
+		t.Errorf("%s was cloned, although the repository has its WAL", standby)
+	}
+	b.pgctl("switchover", "-y", "--to", string(standby))
+	b.ready()
+	if got := queryNode[string](b, standby, ordersSQL); got != "first" || b.primary() != standby {
+		t.Errorf("the primary is %s, and %s has the orders %q", b.primary(), standby, got)
+	}
+
+	standby = b.findStandby()
+	before = b.statData(standby)
+	testkit.NoError(t, os.Remove(b.loseSlot(standby, repository, "second")))
+	testkit.NoError(t, b.StartNode(standby))
+	b.await("the orders on "+string(standby), func() bool {
+		b.ready()
+		return queryNode[string](b, standby, ordersSQL) == "first second"
+	})
+	if os.SameFile(before, b.statData(standby)) {
+		t.Errorf("%s was not cloned, although a segment is missing", standby)
+	}
+}
+
+func (b *bed) findStandby() pgcluster.NodeID {
+	primary, members := b.primary(), b.Members()
+	return members[slices.IndexFunc(members, func(m pgcluster.Member) bool { return m.ID != primary })].ID
+}
+
+func (b *bed) statData(id pgcluster.NodeID) os.FileInfo {
+	return testkit.Must(os.Stat(filepath.Join(b.Dir(), string(id), "pg", "data")))(b.t)
+}
+
+// loseSlot kills a standby, inserts orders, and writes WAL until the primary has removed the next segment. It returns the archived
+// file of that segment.
+func (b *bed) loseSlot(standby pgcluster.NodeID, repository, orders string) (file string) {
+	b.t.Helper()
+	testkit.NoError(b.t, b.KillNode(b.timeoutContext(), standby))
+	b.insertOrders(orders)
+	segment := b.switchWAL()
+	b.await("the removal of "+segment, func() bool {
+		for range 8 {
+			b.switchWAL()
+		}
+		b.awaitArchived(repository, b.switchWAL())
+		b.sql("CHECKPOINT")
+		return queryNode[bool](b, b.primary(), fmt.Sprintf("SELECT NOT EXISTS (SELECT FROM pg_ls_waldir() WHERE name = '%s')", segment))
+	})
+	return b.awaitArchived(repository, segment)
+}
