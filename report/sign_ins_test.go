@@ -125,3 +125,16 @@ func TestHistory_warnsOfAFailedBalanceCheck(t *testing.T) {
 		}
 	})
 }
+
+func TestSignIns_ofATester(t *testing.T) {
+	t.Parallel()
+	s := newStory(t, nil)
+	s.runStore(t)
+	testkit.NoError(t, s.ForceTreatment(t.Context(), "button", unit("tester"), "b"))
+	visitors := s.exposeNewUnits("a", 2)
+	s.mergeIdentities(t, visitors[0], "tester")
+	s.mergeIdentities(t, visitors[1], "customer")
+	if got := s.readCurrentReport().Exposed(); got != 1 {
+		t.Errorf("the report has %d units, want only the customer", got)
+	}
+}

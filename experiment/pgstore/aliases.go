@@ -116,22 +116,25 @@ FROM unnest($1::uuid[], $2::uuid[]) AS a (unit_key, person)
 ON CONFLICT (unit_key) DO UPDATE SET person = excluded.person, changed = excluded.changed`
 
 	// insertAliasConflictsSQL excludes an identity from the reports of a run if the identity had two treatments in the
-	// run, or was also in another running or paused experiment of the layer. In the SQL, "mixed" is the first case and
-	// "twice" is the second.
+	// run ("mixed"), was also in another running or paused experiment of the layer ("twice"), or includes a tester of the running or
+	// paused experiment.
 	insertAliasConflictsSQL = `
 INSERT INTO assignment_conflict (run_id, unit_key)
 SELECT DISTINCT run_id, person
 FROM (
 	SELECT m.person, a.run_id,
 		min(a.treatment) OVER run <> max(a.treatment) OVER run AS mixed,
-		live.id IS NOT NULL AND min(live.id) OVER layer <> max(live.id) OVER layer AS twice
+		live.id IS NOT NULL AND min(live.id) OVER layer <> max(live.id) OVER layer AS twice,
+		live.id IS NOT NULL AND EXISTS (
+			SELECT FROM alias o JOIN forced f ON f.unit_key = o.unit_key WHERE o.person = m.person AND f.experiment_id = live.id
+		) AS is_tester
 	FROM alias m
 	CROSS JOIN LATERAL (SELECT run_id, treatment FROM assignment WHERE unit_key = m.unit_key OFFSET 0) a
 	LEFT JOIN experiment live ON live.run_id = a.run_id AND live.state IN ('running', 'paused')
 	WHERE m.person = ANY ($1::uuid[])
 	WINDOW run AS (PARTITION BY m.person, a.run_id), layer AS (PARTITION BY m.person, live.layer_id)
 ) had
-WHERE mixed OR twice
+WHERE mixed OR twice OR is_tester
 ORDER BY run_id, person
 ON CONFLICT DO NOTHING`
 )

@@ -3,6 +3,7 @@ package cells
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"unicode"
 	"unicode/utf8"
@@ -40,6 +41,21 @@ func Currency(cell string) (string, error) {
 	return symbol, nil
 }
 
+// usesSymbol reports whether a currency can be written with one of the ambiguous symbols. The last letter of a code is usually the initial
+// of the currency's name, such as D for a dollar.
+func usesSymbol(currency, symbol string) bool {
+	isOneOf := func(codes string) bool { return slices.Contains(strings.Fields(codes), currency) }
+	switch strings.ToUpper(symbol) {
+	case "$":
+		return strings.HasSuffix(currency, "D") || isOneOf("ARS BRL CLP COP CUP CVE DOP MOP MXN NIO TOP UYU WST")
+	case "¥":
+		return isOneOf("CNH CNY JPY")
+	case "KR":
+		return isOneOf("DKK ISK NOK SEK")
+	}
+	return strings.HasSuffix(currency, "F")
+}
+
 // Amount is an amount of money as written in a cell.
 type Amount struct {
 	Decimal
@@ -62,6 +78,8 @@ func ParseAmount(cell string, mark Mark, currency string) (Amount, error) {
 		switch {
 		case err != nil && currency == "":
 			return Amount{}, err
+		case err != nil && !usesSymbol(currency, symbol):
+			return Amount{}, fmt.Errorf("has the symbol %s, but the expected currency is %s", symbol, currency)
 		case err != nil: // The given currency resolves an ambiguous symbol such as $.
 		case len(named) != 3:
 			return Amount{}, ErrNotNumber

@@ -300,10 +300,11 @@ func (im *assignmentImport) rejectInOtherExperiment(ctx context.Context, tx pgx.
 }
 
 const (
+	// importExposuresSQL dates an exposure from the assignment if its rows have no time.
 	importExposuresSQL = `
 INSERT INTO exposure (unit_key, run_id, exposed_at, imported_at)
-SELECT a.unit_key, a.run_id, a.assigned_at, $2::timestamptz
-FROM import_assignment i
+SELECT a.unit_key, a.run_id, coalesce(i.at, a.assigned_at), $3::timestamptz
+FROM ` + earliestRowsSQL + `
 CROSS JOIN LATERAL (SELECT * FROM assignment WHERE unit_key = i.unit_key AND run_id = $1 LIMIT 1) a
 WHERE a.treatment = i.treatment
 ORDER BY a.unit_key
@@ -335,35 +336,39 @@ func (im *assignmentImport) insert(ctx context.Context, tx pgx.Tx, checkLayer bo
 }
 
 const (
-	// correctAssignedAtSQL replaces the default time of an imported assignment, which is the start of the run ($2), with the
-	// time that a later import gives. Merged identities are not corrected, because their earliest assignment determines
-	// their treatment.
+	// earliestRowsSQL selects the earliest time of each staged unit and treatment. It is null if the rows have only the default time, which is
+	// the start of the run ($2).
+	earliestRowsSQL = `(SELECT unit_key, treatment, min(nullif(assigned_at, $2)) AS at FROM import_assignment GROUP BY unit_key, treatment) i`
+
+	// correctAssignedAtSQL replaces the default time or a later time. Merged identities are not corrected, because their earliest
+	// assignment determines their treatment.
 	correctAssignedAtSQL = `
-UPDATE assignment a SET assigned_at = i.assigned_at
-FROM import_assignment i
-WHERE a.unit_key = i.unit_key AND a.run_id = $1 AND a.treatment = i.treatment AND a.assigned_at = $2 AND i.assigned_at <> $2
+UPDATE assignment a SET assigned_at = i.at
+FROM ` + earliestRowsSQL + `
+WHERE a.unit_key = i.unit_key AND a.run_id = $1 AND a.treatment = i.treatment AND (a.assigned_at > i.at OR a.assigned_at = $2 AND i.at IS NOT NULL)
     AND NOT EXISTS (SELECT FROM alias m WHERE m.unit_key = a.unit_key)`
 
+	// correctExposedAtSQL replaces the default time, and a later time if the rows are exposures ($3).
 	correctExposedAtSQL = `
-UPDATE exposure x SET exposed_at = a.assigned_at
-FROM import_assignment i JOIN assignment a ON a.unit_key = i.unit_key AND a.run_id = $1 AND a.treatment = i.treatment
-WHERE x.unit_key = i.unit_key AND x.run_id = $1 AND x.exposed_at = $2 AND a.assigned_at <> $2`
+UPDATE exposure x SET exposed_at = i.at
+FROM ` + earliestRowsSQL + ` JOIN assignment a ON a.unit_key = i.unit_key AND a.run_id = $1 AND a.treatment = i.treatment
+WHERE x.unit_key = i.unit_key AND x.run_id = $1 AND ($3 AND x.exposed_at > i.at OR x.exposed_at = $2 AND a.assigned_at <> $2 AND i.at IS NOT NULL)`
 )
 
-// reconcileWithStored replaces default assignment times with imported times, inserts the exposures, and rejects the rows that
-// conflict with stored assignments.
+// reconcileWithStored keeps the earliest of the stored and the imported times, inserts the exposures, and rejects the rows that
+// conflict with stored assignments. The result therefore does not depend on the sequence of a log's rows.
 func (im *assignmentImport) reconcileWithStored(ctx context.Context, tx pgx.Tx) error {
-	runID := *im.target.RunID
-	for _, sql := range []string{correctAssignedAtSQL, correctExposedAtSQL} {
-		if int(im.inserted)+len(im.rejected) == len(im.Rows) {
-			break // no unit was already assigned
+	runID, defaultTime := *im.target.RunID, *im.target.StartedAt
+	if hasKnownUnits := int(im.inserted)+len(im.rejected) < len(im.Rows); hasKnownUnits {
+		if _, err := tx.Exec(ctx, correctAssignedAtSQL, runID, defaultTime); err != nil {
+			return fmt.Errorf("cannot correct the times of assignments: %w", err)
 		}
-		if _, err := tx.Exec(ctx, sql, runID, *im.target.StartedAt); err != nil {
-			return fmt.Errorf("cannot correct the times of assignments and exposures: %w", err)
+		if _, err := tx.Exec(ctx, correctExposedAtSQL, runID, defaultTime, im.Exposed); err != nil {
+			return fmt.Errorf("cannot correct the times of exposures: %w", err)
 		}
 	}
 	if im.Exposed {
-		if _, err := tx.Exec(ctx, importExposuresSQL, runID, im.now); err != nil {
+		if _, err := tx.Exec(ctx, importExposuresSQL, runID, defaultTime, im.now); err != nil {
 			return fmt.Errorf("insert exposures: %w", err)
 		}
 	}

@@ -23,8 +23,9 @@ import (
 //     voids the totals of the earlier buyer, by setting their event type to movedType. Copies stay for reports with an earlier cutoff.
 
 const (
-	ambiguousBuyerWarning = "another unit has the same order ID, and reports include both orders; if the buyer was corrected, void the earlier purchase"
-	outdatedRowWarning    = "the row was skipped, because a trigger, a query or a file with times of change has changed the order after the row's time; " +
+	ambiguousBuyerWarning = "another unit has the same order ID, and reports include both orders unless the units are merged; " +
+		"if the buyer was corrected, void the earlier purchase"
+	outdatedRowWarning = "the row was skipped, because a trigger, a query or a file with times of change has changed the order after the row's time; " +
 		"to correct the order, load the row with --changed-at-column"
 	refundedTotalWarning = "the total changed, and the order's earlier refunds are still subtracted; if the new total already includes a refund, void that refund"
 	// xpd cannot tell such a row from the restore of an archive by its original files.
