@@ -135,6 +135,7 @@ func (a *Agent) Run(ctx context.Context) error {
 	loops.Go(func() { a.conf.watchCerts(ctx) })
 	loops.Go(func() { a.maintainer.run(ctx) })
 	loops.Go(func() { a.storage.watchDisks(ctx) })
+	loops.Go(func() { a.conf.watchWALSettings(ctx) })
 	loops.Go(func() { a.diskGuard.run(ctx) })
 	loops.Go(func() { a.publisher.health.reads.watch(ctx, a.owner, a.paths.data) })
 	loops.Go(func() { a.monitor.checkWrites(ctx) })
