@@ -313,7 +313,7 @@ bench-upgrade: deps build ## as root: measure the write pauses of an upgrade fro
 		bin/versions/test -test.v -test.timeout 2h -test.run '^TestSpeed'
 
 .PHONY: bench-report
-bench-report: deps build ## measure the reports of ten concurrent experiments under load, beside one DuckDB query; options: UNITS=500000 EACH=10m ONLY= DIR=
+bench-report: deps build ## measure the reports of ten concurrent experiments under load, beside one DuckDB query; options: UNITS=500000 EACH=12m ONLY= DIR=
 	@$(REACHABLE) XPD_BENCH=reports go test -count=1 -v -timeout 3h -run '^TestReports$$' ./simulation/speed
 
 .PHONY: bench-console

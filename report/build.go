@@ -39,7 +39,7 @@ func (r *Reporter) planReport(ctx context.Context, key string, s Settings) (plan
 	}
 	return plan{
 		request: request{Experiment: key, Report: &canonical}, definitions: []any{e, isFrozen}, run: e.Run.ID,
-		inputs: listInputs(*e.Run, s), summarizes: summarizes,
+		inputs: listInputs(*e.Run, s), reportsOn: &e, summarizes: summarizes,
 		queries: len(analysis.MetricsOf(e))*(1+min(s.Days, 1)) + checkQueries,
 		compute: func(ctx context.Context, rd *reading) (any, int64, error) {
 			out, err := rd.buildComparedReport(ctx, e, isFrozen, s, canonical)
@@ -90,6 +90,7 @@ func (r *reading) buildReport(ctx context.Context, e experiment.Experiment, isFr
 		if pace, err = eventsql.Pace(ctx, v, e.Run.ID, r.now); err != nil {
 			return err
 		}
+		r.runAge.Store(int64(r.now.Sub(*cmp.Or(pace.First, &e.Run.StartedAt))))
 		events := eventsql.NewScope(v, *e.Run, settings, r.now).Stratified(analysis.StrataOf(e, weights))
 		result, err = r.readResults(ctx, reportRequest{e, weights, settings, events, sink}, &out)
 		return err

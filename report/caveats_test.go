@@ -19,6 +19,7 @@ func TestText_showsWatermarkOfStoredResult(t *testing.T) {
 	s.Reporter = s.runReporter(t, report.Options{StoreAbove: 1, Now: s.now})
 	s.simulateWave(100, 10, 12)
 	s.readCurrentReport()
+	s.addLiveTraffic()
 	s.advanceClock(time.Minute)
 	expectText(t, s.readReport(t), "Data as of 2025-06-01 02:00:00 UTC. Data that arrived later", "The results are 1 minute behind.")
 }

@@ -22,6 +22,8 @@ type EngineOptions struct {
 	MemoryBytes int64  // 0 means 1 GB
 	DiskBytes   int64  // 0 means a fifth of the disk
 	Required    bool   // every report waits for the engine, and fails instead of falling back to PostgreSQL; for tests
+	// NodeMemoryBytes is optional. With it, the engine gets less than MemoryBytes where PostgreSQL's shared buffers leave no room.
+	NodeMemoryBytes int64
 
 	Logger   *slog.Logger          // may be nil
 	Registry prometheus.Registerer // may be nil
@@ -31,6 +33,7 @@ func newCopy(o Options) *columnar.Copy {
 	e := o.Engine
 	return columnar.New(columnar.Options{
 		DB: database{o.DB, o.Writer}, Node: cmp.Or(e.Node, "local"), Program: e.Program, Dir: e.Dir, MemoryBytes: e.MemoryBytes, DiskBytes: e.DiskBytes,
+		NodeMemoryBytes: e.NodeMemoryBytes, HasNormalPriority: e.Required,
 		Logger: cmp.Or(e.Logger, slog.New(slog.DiscardHandler)), Registry: e.Registry,
 	})
 }

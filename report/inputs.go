@@ -1,14 +1,13 @@
 package report
 
 import (
-	"slices"
 	"time"
 
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/internal/inputs"
 )
 
-// listInputs returns the inputs of a result that counts the units of a run, or all units if run is the zero value.
+// listInputs returns the inputs of a result that counts the units of a run, or all units if run is the zero value. The events come first.
 func listInputs(run experiment.Run, s Settings) []inputs.Input {
 	var end time.Time
 	if !run.StoppedAt.IsZero() {
@@ -17,7 +16,7 @@ func listInputs(run experiment.Run, s Settings) []inputs.Input {
 	if s.AsOf != nil {
 		end = earlierLimit(end, *s.AsOf)
 	}
-	list := []inputs.Input{{Kind: inputs.Events, Until: earlierLimit(end, s.DateRange.To)}, {Kind: inputs.Exclusions}}
+	list := []inputs.Input{{Kind: inputs.Events, Until: earlierLimit(end, s.DateRange.To)}, {Kind: inputs.Exclusions}, {Kind: inputs.Erasures}}
 	if run.ID != 0 {
 		list = append(list, inputs.Input{Kind: inputs.Assignments, Subject: inputs.RunSubject(run.ID)})
 	}
@@ -27,13 +26,13 @@ func listInputs(run experiment.Run, s Settings) []inputs.Input {
 	return list
 }
 
-// listHoldoutInputs returns the inputs of a holdout report on the days of c. The report cannot find the group of an erased user.
+// listHoldoutInputs returns the inputs of a holdout report on the days of c.
 func listHoldoutInputs(c calendar) []inputs.Input {
 	var s Settings
 	if !c.to.IsZero() {
 		s.DateRange.To = midnight(c.to, c.zone)
 	}
-	return slices.Concat(listInputs(experiment.Run{}, s), []inputs.Input{{Kind: inputs.Assignments}, {Kind: inputs.Erasures}})
+	return append(listInputs(experiment.Run{}, s), inputs.Input{Kind: inputs.Assignments})
 }
 
 // earlierLimit returns the earlier of two limits. The zero time means no limit.

@@ -13,14 +13,8 @@ import (
 	"github.com/xpd-platform/xpd/report/internal/results"
 )
 
-const (
-	// resultFormat increases whenever the same data give a different result, so that a release ignores the stored results of others.
-	resultFormat = 4
-	// A result is stored if it covers defaultStoreAbove units, or a fifth of them and its computation took longer than slowThreshold.
-	defaultStoreAbove = 100_000
-	slowThreshold     = 2 * time.Second
-	refreshInterval   = 30 * time.Second
-)
+// resultFormat increases whenever the same data give a different result, so that a release ignores the stored results of others.
+const resultFormat = 4
 
 // request names a result. One of the pointers is set. The JSON form is stored with the result, so that any node can refresh it.
 type request struct {
@@ -39,6 +33,8 @@ type plan struct {
 	run         int32
 	inputs      []inputs.Input // a change to these makes a stored result due
 	queries     int
+	// reportsOn is set if the result is a report on this experiment's run.
+	reportsOn *experiment.Experiment
 	// summarizes is set if the result is the standard report of this experiment's run.
 	summarizes *experiment.Experiment
 	// compute returns the result, and the number of units whose events it has read.
@@ -80,8 +76,10 @@ func (r *Reporter) describeJob(ctx context.Context, req request) (job results.Jo
 	}
 	job = results.Job{Run: p.run, Basis: results.Hash(definitions), Compute: func(ctx context.Context, t *results.Tracker) (results.Outcome, error) {
 		rd := &reading{Reporter: r, run: p.run, queries: p.queries, inputs: p.inputs, tracker: t}
+		rd.isGuarded = p.reportsOn != nil && isGuardedBy(*p.reportsOn, *p.request.Report)
+		started := r.o.Now()
 		value, units, err := p.compute(ctx, rd)
-		outcome := results.Outcome{Value: value, RefreshAfter: rd.refreshAfter(p.request, units), Inputs: rd.seen}
+		outcome := results.Outcome{Value: value, RefreshAfter: rd.chooseMinInterval(units), Inputs: rd.seen, Facts: rd.collectFacts(p, value, units, started)}
 		if err == nil && p.summarizes != nil && (outcome.RefreshAfter > 0 || req.Report.Afresh) {
 			r.updateSummary(ctx, *p.summarizes, value, rd.seen)
 		}
@@ -91,20 +89,6 @@ func (r *Reporter) describeJob(ctx context.Context, req request) (job results.Jo
 	return job, err
 }
 
-// refreshAfter returns how long a result stays stored before it is computed again, or 0 if the result is not to be stored.
-// Guardrails depend on the standard report, so that report may take a larger share of the time than other results.
-func (r *reading) refreshAfter(req request, units int64) time.Duration {
-	// A small result must include the latest events even on a busy host, so it is stored only if requests are about to time out.
-	isSmall := units < r.o.StoreAbove/5 && r.took < DefaultTimeout/2
-	if units < r.o.StoreAbove && (r.took < slowThreshold || isSmall) {
-		return 0
-	}
-	if s := req.Report; s != nil && *s == (Settings{Run: s.Run}) && r.engine == content.FromDuckDB {
-		return max(refreshInterval, 3*r.took)
-	}
-	return max(2*refreshInterval, 30*r.took)
-}
-
 // get returns the result of a request.
 func get[T any](ctx context.Context, r *Reporter, req request, wait results.Wait) (out T, origin results.Origin, err error) {
 	job, err := r.describeJob(ctx, req)
@@ -112,7 +96,27 @@ func get[T any](ctx context.Context, r *Reporter, req request, wait results.Wait
 		return out, origin, err
 	}
 	wait.Timeout = cmp.Or(wait.Timeout, r.o.Timeout)
-	return results.Get[T](ctx, r.results, job, wait)
+	requestedAt := r.o.Now().UTC()
+	if out, origin, err = results.Get[T](ctx, r.results, job, wait); err == nil && origin.IsUnchanged {
+		advanceWatermark(&out, requestedAt)
+	}
+	return out, origin, err
+}
+
+// advanceWatermark dates a result whose inputs have not changed since its computation.
+func advanceWatermark(result any, now time.Time) {
+	switch out := result.(type) {
+	case *Report:
+		if out.GeneratedAt = now; !out.MovedOut { // A final result keeps its time.
+			out.Watermark = now
+		}
+	case *content.History:
+		out.GeneratedAt = now
+	case *content.Series:
+		out.GeneratedAt = now
+	case *content.Power:
+		out.Watermark = now
+	}
 }
 
 // refreshResults computes the stored results that are due.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/jackc/pgerrcode"
@@ -14,6 +15,7 @@ import (
 	"github.com/xpd-platform/xpd/internal/engine"
 	"github.com/xpd-platform/xpd/internal/inputs"
 	"github.com/xpd-platform/xpd/internal/pgtx"
+	"github.com/xpd-platform/xpd/internal/throttle"
 	"github.com/xpd-platform/xpd/pipeline"
 	"github.com/xpd-platform/xpd/pipeline/outbox"
 	"github.com/xpd-platform/xpd/report/content"
@@ -24,10 +26,11 @@ import (
 )
 
 // reportTables lists the tables that reports read.
-const reportTables = `alias, assignment, assignment_conflict, domain, erasure, event, exclusion, experiment, experiment_version, exposure,
-	frozen_result, input_change, interim_analysis, legacy_plan, run, run_need, unit, unit_attribute, unlike_run, ` + gaps.Tables + `, ` + outbox.Tables
+const reportTables = `alias, assignment, assignment_conflict, change_log, change_tally, domain, erasure, event, exclusion,
+	experiment, experiment_version, exposure, frozen_result, input_change, interim_analysis, legacy_plan, run, run_need, unit, unit_attribute,
+	unlike_run, ` + gaps.Tables + `, ` + outbox.Tables
 
-// The engine gets no CPU time on a busy host. PostgreSQL therefore takes over the report of a small run if the engine has not finished
+// The engine gets little CPU time on a busy host. PostgreSQL therefore takes over the report of a small run if the engine has not finished
 // a statement for smallRunStall, or has made slow progress for smallRunTimeout.
 const (
 	smallRunStall   = 2 * time.Second
@@ -46,6 +49,10 @@ type reading struct {
 	tracker *results.Tracker // may be nil
 	inputs  []inputs.Input
 	seen    []inputs.Input // the inputs as observed by the first successful read
+	changes int64          // the count of changed rows in that read
+
+	isGuarded bool         // a guardrail or a limit acts on the result
+	runAge    atomic.Int64 // the time since the run's first exposure, once a report has read that time
 
 	// The following fields describe the latest attempt.
 	now    time.Time // the snapshot includes everything that was committed before this time
@@ -63,7 +70,28 @@ func (r *reading) read(ctx context.Context, fill fillFunc) error {
 	if r.o.Writer == nil || isSmall() {
 		return r.readPostgreSQL(ctx, fill)
 	}
-	return r.largeRunSlot.run(ctx, r.tracker, func() error { return r.readPostgreSQL(ctx, fill) })
+	return r.largeRunSlot.run(ctx, r.tracker, func() error {
+		return throttle.Run(ctx, "reports", func(ctx context.Context) error { return r.readPostgreSQL(ctx, r.withPauses(fill)) })
+	})
+}
+
+// withPauses returns a fill for PostgreSQL that leaves time to the requests. A statement cannot be paused, so fill uses one process,
+// and rests after each metric.
+func (r *reading) withPauses(fill fillFunc) fillFunc {
+	return func(ctx context.Context, v eventsql.View) error {
+		if throttle.IsLimited(ctx) {
+			if _, err := v.Tx.Exec(ctx, `SET LOCAL max_parallel_workers_per_gather = 0`); err != nil {
+				return err
+			}
+		}
+		showProgress := v.OnSums
+		v.OnSums = func() {
+			if showProgress(); !r.isUrgent() {
+				_ = throttle.Rest(ctx) // The next statement returns the error of ctx.
+			}
+		}
+		return fill(ctx, v)
+	}
 }
 
 // tryEngine returns false if PostgreSQL should compute the result. A large run waits while the columnar copy is being built,
@@ -78,7 +106,7 @@ func (r *reading) tryEngine(ctx context.Context, isSmall func() bool, fill fillF
 			return required, status.Problem
 		}
 		if err = columnar.ErrBehind; status.IsReady() {
-			err = r.readEngine(onEngine, fill, onProgress)
+			err = r.readEngine(onEngine, fill, onProgress, func() bool { return !r.isUrgent() && !isSmall() })
 		} else {
 			r.tracker.Set(status.Stage, status.Share)
 		}
@@ -126,7 +154,7 @@ func (r *Reporter) isSmall(ctx context.Context, run int32) (small bool) {
 	return small
 }
 
-func (r *reading) readEngine(ctx context.Context, fill fillFunc, onProgress func()) error {
+func (r *reading) readEngine(ctx context.Context, fill fillFunc, onProgress func(), mayPause func() bool) error {
 	return r.withSlot(ctx, r.engineSlots, func() error {
 		return r.o.DB.Read(ctx, func(ctx context.Context, c *pgx.Conn) error {
 			var view eventsql.View
@@ -136,7 +164,7 @@ func (r *reading) readEngine(ctx context.Context, fill fillFunc, onProgress func
 					return use(v.Tx)
 				})
 			}
-			return r.copy.Read(ctx, snapshot, func(s *engine.Session) error { return r.measure(ctx, view.OnEngine(s, onProgress), fill) })
+			return r.copy.Read(ctx, snapshot, mayPause, func(s *engine.Session) error { return r.measure(ctx, view.OnEngine(s, onProgress), fill) })
 		})
 	})
 }
@@ -180,7 +208,7 @@ func (r *reading) measure(ctx context.Context, v eventsql.View, fill fillFunc) e
 	err := fill(ctx, v)
 	r.took = time.Since(started)
 	if err == nil && r.seen == nil && r.inputs != nil {
-		r.seen, err = inputs.Observe(ctx, v.Tx, r.inputs)
+		r.seen, r.changes, err = inputs.Observe(ctx, v.Tx, r.inputs)
 	}
 	return err
 }

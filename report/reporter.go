@@ -92,14 +92,14 @@ func (r *Reporter) ReportWith(ctx context.Context, key string, s Settings) (Repo
 }
 
 // ReportIfReady is like Report, but waits only briefly for a large run, so that one experiment does not delay the checks of the others.
-// IsComputing recognizes the error for a report that is not ready.
+// IsComputing recognizes the error for a report that is not ready. A call does not count as somebody looking at the report.
 func (r *Reporter) ReportIfReady(ctx context.Context, key string) (Report, error) {
-	out, _, err := r.getReport(ctx, key, Settings{}, results.Wait{Timeout: slowThreshold + time.Second, OnlyNew: true})
+	out, _, err := r.getReport(ctx, key, Settings{}, results.Wait{Timeout: slowThreshold + time.Second, OnlyNew: true, IsMonitor: true})
 	if !IsComputing(err) {
 		return out, err
 	}
 	if e, loadErr := r.loadRun(ctx, key, 0); loadErr == nil && r.isSmall(ctx, e.Run.ID) { // The next call might find no stored result.
-		return r.Report(ctx, key)
+		out, _, err = r.getReport(ctx, key, Settings{}, results.Wait{IsMonitor: true})
 	}
 	return out, err
 }

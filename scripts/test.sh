@@ -14,7 +14,7 @@ export PATH=$PWD/bin:$PATH:$PWD/.tools/bin # tests and their clusters find xpd-e
 export CGO_ENABLED=0 # as make build does, so that both share the compiled packages
 
 # These packages start no goroutine (internal/archtest checks that), so the race detector would only slow them down.
-readonly pure='experiment(/flags|/internal/.*)?|failover(/explain|/failovertest)?|notify|pgcluster|pipeline|recommend|stats(/.*)?|tuning(/activity|/checks|/queries)?|report/(content|internal/analysis|internal/power)|simulation/(oracle|world)|internal/(words|sheet)'
+readonly pure='experiment(/flags|/internal/.*)?|failover(/explain|/failovertest)?|notify|pgcluster|pipeline|recommend|stats(/.*)?|tuning(/activity|/checks|/queries)?|report/(content|internal/analysis|internal/power|internal/refresh)|simulation/(oracle|world)|internal/(words|sheet)'
 # These packages have long tests that mostly send one request at a time. CI has no time to repeat them with the race detector.
 readonly long='api|cmd/(xpd|xpd/internal/([a-z]+cmd|command|display|drain|modelcheck)|pgctl(/.*)?)|client/(csvimport|manifest)|console(/internal/(changeview|cluster|display|experimentform|forms|inventory|tables))?|docs|feed/.*|internal/manual|recommend/.*|report(/.*)?|tabular(/.*)?|tuning/.*'
 # These packages check the repository with other programs, and have nothing for the race detector either.
@@ -127,7 +127,7 @@ run_suite() {
     ;;
   faults) # internal/faults adds one line for each fault of the design.
     XPD_FAULTS=all XPD_FAULT_LOGS=$PWD/$results format=testname timeout=90m \
-      stage faults -p 1 -run "${RUN:-^TestF|^TestSecured|^TestStranger|^TestTracking_}" ./simulation ./simulation/netns ./simulation/singlenode ./simulation/declarative
+      stage faults -p 1 -run "${RUN:-^TestF|^TestSecured|^TestStranger|^TestTracking_}" ./simulation ./simulation/netns ./simulation/singlenode ./simulation/declarative ./simulation/backups
     [[ -n ${RUN:-} ]] || go run ./internal/faults <"$results/faults.json" || failed=yes
     ;;
   sites)

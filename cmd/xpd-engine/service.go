@@ -64,7 +64,7 @@ func (s *service) Open(c engine.Config, _ *bool) (err error) {
 	go engine.PaceWriteback(filepath.Base(c.File)) // A process opens only one database.
 	s.db.SetMaxIdleConns(0)                        // Closing a session must drop its temporary tables.
 	_, err = s.db.ExecContext(context.Background(), fmt.Sprintf(`SET GLOBAL max_temp_directory_size = '%dB'; SET GLOBAL allowed_directories = [%s];
-SET GLOBAL allowed_configs = ['current_transaction_invalidation_policy']; -- COPY FROM DATABASE sets this option.
+SET GLOBAL allowed_configs = ['memory_limit', 'current_transaction_invalidation_policy']; -- COPY FROM DATABASE sets the second option.
 SET GLOBAL enable_external_access = false; SET GLOBAL lock_configuration = true`, c.SpillBytes, engine.Quote(dir)))
 	return err
 }

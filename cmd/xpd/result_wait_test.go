@@ -57,7 +57,7 @@ func TestStoredResult_showsItsAge(t *testing.T) {
 			return strings.Contains(stderr.String(), "stored result with data as of")
 		}
 		hasNote()
-		if _, err := s.pool.Exec(t.Context(), `UPDATE report_result SET result = result::jsonb || '{"generated_at": "2020-01-01T00:00:00Z"}'`); err != nil {
+		if _, err := s.pool.Exec(t.Context(), `UPDATE report_result SET result = result::jsonb || '{"generated_at": "2020-01-01T00:00:00Z"}', facts = NULL`); err != nil {
 			t.Fatal(err)
 		}
 		if stored, recomputed := hasNote(), hasNote("--recompute"); !stored || recomputed {

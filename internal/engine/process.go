@@ -66,8 +66,13 @@ type Process struct {
 // Start starts the engine and opens its database. ctx limits only the start. The caller must call Stop.
 func Start(ctx context.Context, program string, config Config) (*Process, error) {
 	cmd := exec.CommandContext(context.WithoutCancel(ctx), program, "serve")
-	cmd.Env = []string{}                                  // The environment of xpd can hold secrets.
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // A Ctrl-C in the terminal must not look like a crash.
+	if config.HasNormalPriority {
+		cmd.Args = append(cmd.Args, "--keep-priority")
+	}
+	cmd.Env = []string{} // The environment of xpd can hold secrets.
+	// In its own session, the engine gets no Ctrl-C from the terminal, and can lower the priority of its scheduling group. If xpd dies while
+	// the throttle has stopped the engine, the signal lets the engine notice the end of its input.
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Pdeathsig: syscall.SIGCONT}
 	stdin, inErr := cmd.StdinPipe()
 	stdout, outErr := cmd.StdoutPipe()
 	stderr, logErr := cmd.StderrPipe()

@@ -16,6 +16,8 @@ type Config struct {
 	File        string // The database file. The engine's SQL can access no file outside the same directory.
 	MemoryBytes int64  // DuckDB's memory_limit.
 	SpillBytes  int64  // The limit for the temporary files of queries that exceed MemoryBytes.
+
+	HasNormalPriority bool // By default, the engine gets only idle CPU time.
 }
 
 // Statement is the argument of Engine.Query. SQL may hold several statements, and the last one gives the result.

@@ -2,8 +2,8 @@
 //
 // A transaction that imports, corrects or erases data records a change in the table input_change, as its last write. A computation
 // notes which inputs it reads, and the latest changes that its snapshot includes. The result is outdated once one of those inputs has
-// a later change, which the SQL function missed_changes finds. Live traffic records nothing, because it is continuous: a result's
-// watermark accounts for it.
+// a later change, which the SQL function missed_changes finds. Live traffic records nothing there, because it is continuous. The SQL
+// function count_changes counts all changed rows instead, without regard to the results that they affect.
 package inputs
 
 import (
@@ -46,18 +46,19 @@ func RunSubject(id int32) string {
 	return strconv.Itoa(int(id))
 }
 
-// Observe returns a copy of list in which Seen describes the snapshot of tx.
-func Observe(ctx context.Context, tx pgx.Tx, list []Input) ([]Input, error) {
+// Observe returns a copy of list in which Seen describes the snapshot of tx, and the snapshot's count of changed rows.
+func Observe(ctx context.Context, tx pgx.Tx, list []Input) (seen []Input, changes int64, err error) {
 	var latest map[Kind]int64
-	err := tx.QueryRow(ctx, `SELECT json_object_agg(kind, no) FROM (SELECT kind, max(no) AS no FROM input_change GROUP BY kind) latest`).Scan(&latest)
+	err = tx.QueryRow(ctx, `SELECT json_object_agg(kind, no), count_changes() FROM (SELECT kind, max(no) AS no FROM input_change GROUP BY kind) latest`).
+		Scan(&latest, &changes)
 	if err != nil {
-		return nil, fmt.Errorf("read the latest changes of the inputs: %w", err)
+		return nil, 0, fmt.Errorf("read the latest changes of the inputs: %w", err)
 	}
 	list = slices.Clone(list)
 	for i, input := range list {
 		list[i].Seen = latest[input.Kind]
 	}
-	return list, nil
+	return list, changes, nil
 }
 
 // PruneSQL returns a statement that deletes the changes that are older than the interval $1, which must exceed the duration of any

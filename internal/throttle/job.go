@@ -66,6 +66,20 @@ func YieldDuring(ctx context.Context, wait func() error) error {
 	return cmp.Or(wait(), j.resume(ctx))
 }
 
+// Rest is like Yield for work that cannot be split into short batches, such as one statement. Its pause may exceed two seconds, but not
+// three times the work since the previous pause.
+func Rest(ctx context.Context) error {
+	const maxFactor = 3
+	j, _ := ctx.Value(jobKey{}).(*job)
+	if j == nil {
+		return ctx.Err()
+	}
+	j.throttle.mu.Lock()
+	worked, share := time.Since(j.resumedAt), j.throttle.policy.share()
+	j.throttle.mu.Unlock()
+	return YieldDuring(ctx, func() error { return sleep(ctx, time.Duration(float64(worked)*min((1-share)/share, maxFactor))) })
+}
+
 // IsLimited reports whether the job of ctx should use small batches, because the cluster is serving requests.
 func IsLimited(ctx context.Context) bool {
 	j, _ := ctx.Value(jobKey{}).(*job)

@@ -1,4 +1,4 @@
-package backup
+package throttle
 
 import (
 	"context"
@@ -9,11 +9,9 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
-
-	"github.com/xpd-platform/xpd/internal/throttle"
 )
 
-func TestThrottleProcess_stopsTheProcessAndLeavesItRunning(t *testing.T) {
+func TestPaceProcess_stopsTheProcessAndLeavesItRunning(t *testing.T) {
 	t.Parallel()
 	cmd := exec.CommandContext(t.Context(), "cat")
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
@@ -21,15 +19,15 @@ func TestThrottleProcess_stopsTheProcessAndLeavesItRunning(t *testing.T) {
 	if err := errors.Join(err, cmd.Start()); err != nil {
 		t.Fatal(err)
 	}
-	var busy throttle.Sample
+	var busy Sample
 	busy.Latencies[0] = 500
-	limiter := throttle.New(nil)
+	limiter := New(nil)
 	limiter.Adjust(busy)
-	ctx, cancel := context.WithTimeout(throttle.NewContext(t.Context(), limiter), time.Minute)
+	ctx, cancel := context.WithTimeout(NewContext(t.Context(), limiter), time.Minute)
 	defer cancel()
 	context.AfterFunc(ctx, func() { _ = cmd.Process.Kill() }) // ends the waits below if the test fails
 
-	stop := throttleProcess(ctx, "backup", cmd.Process.Pid)
+	stop := PaceProcess(ctx, "backup", cmd.Process.Pid)
 	if err := unix.Waitid(unix.P_PID, cmd.Process.Pid, new(unix.Siginfo), unix.WSTOPPED, nil); err != nil {
 		t.Errorf("the process was not stopped: %v", err)
 	}

@@ -12,6 +12,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/xpd-platform/xpd/internal/throttle"
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
@@ -101,7 +102,8 @@ func collectOutput(ctx context.Context, cmd *exec.Cmd, c call, onLine func()) ([
 	var readErr error
 	err = runUntilParentExits(cmd, func() {
 		if c.job != "" {
-			defer throttleProcess(ctx, c.job, cmd.Process.Pid)()
+			// pgBackRest has no rate limit. If xpd dies during a pause, the kernel sends SIGHUP and SIGCONT to the orphaned group.
+			defer throttle.PaceProcess(ctx, c.job, cmd.Process.Pid)()
 		}
 		if c.progress == nil {
 			_, readErr = stdout.ReadFrom(pipe)

@@ -50,7 +50,7 @@ func (b *reportBench) openBaseline() (s *engine.Session, stop func()) {
 	ctx, dir := b.t.Context(), filepath.Join(b.dir, "baseline")
 	marker := filepath.Join(dir, fmt.Sprintf("users-%.0f", b.queryNumber(`SELECT count(*) FROM unit`)))
 	isNew := resetUnlessMarked(b.t, marker)
-	process, err := engine.Start(ctx, b.program, engine.Config{File: filepath.Join(dir, "baseline.duckdb"), MemoryBytes: engineMemory, SpillBytes: engineDisk})
+	process, err := engine.Start(ctx, b.program, engine.Config{File: filepath.Join(dir, "baseline.duckdb"), MemoryBytes: b.engineMemory, SpillBytes: engineDisk})
 	testkit.NoError(b.t, err)
 	b.t.Cleanup(process.Stop)
 	s, err = process.Connect(ctx)

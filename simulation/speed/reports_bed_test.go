@@ -26,19 +26,18 @@ import (
 	"github.com/xpd-platform/xpd/simulation/clustertest"
 	"github.com/xpd-platform/xpd/simulation/internal/enginetest"
 	"github.com/xpd-platform/xpd/simulation/localcluster"
+	"github.com/xpd-platform/xpd/tuning/hostfacts"
 )
 
-// The limits of xpd's engines and of the baseline's engine, in bytes.
-const (
-	engineMemory = 1 << 30
-	engineDisk   = 32 << 30
-)
+// engineDisk is the disk budget of xpd's engines and of the baseline's engine, in bytes.
+const engineDisk = 32 << 30
 
 // reportBench is a run of TestReports.
 type reportBench struct {
 	t        *testing.T
 	units    int
-	each     time.Duration // the duration of the part "live"
+	each     time.Duration // the duration of the parts "live" and "steady"
+	rate     float64       // sessions per second
 	selected []string      // the names of the parts
 	began    time.Time
 
@@ -47,6 +46,8 @@ type reportBench struct {
 	cluster *localcluster.Cluster
 	nodes   []reportNode
 	pool    *pgxpool.Pool // superuser connections to the primary
+
+	engineMemory int64 // the default memory limit of the nodes' engines, which the baseline's engine gets too
 
 	description string
 	rows        []string
@@ -104,7 +105,7 @@ func resetUnlessMarked(t *testing.T, marker string) (isEmpty bool) {
 func (b *reportBench) startCluster(nodes int) {
 	t, ctx := b.t, b.t.Context()
 	t.Setenv("XPD_REPORT_ENGINE", b.program)
-	t.Setenv("XPD_REPORT_ENGINE_MEMORY_MB", strconv.Itoa(engineMemory>>20))
+	b.engineMemory = testkit.Must(hostfacts.Read(b.dir, b.dir))(t).Memory / int64(nodes) / 6
 	t.Setenv("XPD_REPORT_ENGINE_DISK_MB", strconv.Itoa(engineDisk>>20))
 	c, err := localcluster.Open(localcluster.Options{
 		Dir: filepath.Join(b.dir, "c"), Binary: clustertest.Program(t, "xpd"), Nodes: nodes, SingleNode: nodes == 1,

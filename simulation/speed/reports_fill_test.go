@@ -32,7 +32,7 @@ func defineReportExperiment(key string) client.Definition {
 			{Key: "buyers", Kind: "conversion", Event: "purchase"},
 			{Key: "revenue", Kind: "sales", Event: "purchase", BaselineDays: 14},
 			{Key: "order_value", Kind: "sales", Event: "purchase", Per: "purchase", Observed: true},
-			{Key: "cart", Kind: "conversion", Event: "add_to_cart", Observed: true},
+			{Key: "cart", Kind: "conversion", Event: "add_to_cart", Guardrail: true, OnHarm: "pause"},
 			{Key: "views", Kind: "count", Event: "page_view", Observed: true},
 			{Key: "load_time", Kind: "mean", Event: "page_view", Per: "page_view", LowerIsBetter: true, Observed: true},
 		},

@@ -76,7 +76,7 @@ func (b *reportBench) sendSessions(limit time.Duration, stop <-chan struct{}) (s
 			end = due
 		default:
 		}
-		due = due.Add(time.Duration(rand.ExpFloat64() / sessionRate * float64(time.Second)))
+		due = due.Add(time.Duration(rand.ExpFloat64() / b.rate * float64(time.Second)))
 		err = clock.sleepUntil(due)
 		s := sample{due: due}
 		g.Go(func() (err error) {

@@ -26,12 +26,14 @@ func TestReports(t *testing.T) { //nolint:paralleltest // it needs the whole mac
 	}
 	units, err := strconv.Atoi(cmp.Or(os.Getenv("UNITS"), "500000"))
 	testkit.NoError(t, err)
-	each, err := time.ParseDuration(cmp.Or(os.Getenv("EACH"), "10m"))
+	each, err := time.ParseDuration(cmp.Or(os.Getenv("EACH"), "12m"))
 	testkit.NoError(t, err)
 	isSingle := units > 1_000_000 || os.Getenv("NODES") == "1"
 	parts := []string{"rebuild", "size", "reports", "first", "pages"}
 	if !isSingle {
 		parts = append(parts, "history", "live-rebuild", "live", "import", "cost")
+	} else {
+		parts = append(parts, "idle", "latency", "quota", "view", "guardrail", "steady")
 	}
 	selected := strings.Split(cmp.Or(os.Getenv("ONLY"), strings.Join(parts, ",")), ",")
 	for _, name := range selected {
@@ -40,7 +42,7 @@ func TestReports(t *testing.T) { //nolint:paralleltest // it needs the whole mac
 		}
 	}
 
-	b := &reportBench{t: t, units: units, each: each, selected: selected, began: time.Now()}
+	b := &reportBench{t: t, units: units, each: each, rate: sessionRate, selected: selected, began: time.Now()}
 	defer b.printTable()
 	isNew := b.open(isSingle)
 	if isNew || !isSingle || b.isSelected("rebuild") { // The fill and some parts on a cluster bypass the change log.
@@ -53,8 +55,14 @@ func TestReports(t *testing.T) { //nolint:paralleltest // it needs the whole mac
 	b.runPart("history", b.measureHistory)
 	b.measureLatencies()
 	b.runPart("cost", b.measureCost)
+	b.runPart("idle", b.measureIdle)
+	b.runPart("latency", func() { b.compareLatencies("") })
+	b.runPart("quota", b.measureUnderQuota)
+	b.runPart("view", b.measureView)
+	b.runPart("guardrail", b.measureGuardrail)
+	b.runPart("steady", b.measureSteady)
 	b.sampleMemory()
-	b.addLimit("peak resident memory of an engine", "%.0f MB", b.peakMemory/1e6, 2000)
+	b.addLimit("peak resident memory of an engine", "%.0f MB", b.peakMemory/1e6, 1.5*float64(b.engineMemory)/1e6)
 }
 
 func (b *reportBench) isSelected(part string) bool { return slices.Contains(b.selected, part) }
@@ -152,7 +160,7 @@ func (b *reportBench) measureReports() {
 			b.logf("%s: %.2f s, baseline %.2f s", key, report, query)
 			reports, queries = append(reports, report), append(queries, query)
 		}
-		b.addRatio(c.name+", against one DuckDB query", "%.2f s", median(reports), median(queries), 5)
+		b.addRatio(c.name+", against one DuckDB query", "%.2f s", median(reports), median(queries), 4)
 	}
 }
 

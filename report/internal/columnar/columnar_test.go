@@ -50,8 +50,10 @@ func newHarness(t *testing.T) *harness {
 	return h
 }
 
-func (h *harness) startCopy() {
-	ctx, cancel := context.WithCancel(h.t.Context())
+func (h *harness) startCopy() { h.startCopyIn(h.t.Context()) }
+
+func (h *harness) startCopyIn(ctx context.Context) {
+	ctx, cancel := context.WithCancel(ctx)
 	var running sync.WaitGroup
 	running.Go(func() { h.Run(ctx) })
 	h.stop = func() {
@@ -97,7 +99,7 @@ UNION ALL SELECT unit_key::text FROM unit_attribute`
 		})
 	}
 	h.await("the copy can be read", func() bool {
-		return h.Read(ctx, snapshot, func(s *engine.Session) error {
+		return h.Read(ctx, snapshot, func() bool { return true }, func(s *engine.Session) error {
 			// The session must not see a step that commits after its start.
 			if _, err := h.pool.Exec(ctx, `INSERT INTO assignment VALUES (gen_random_uuid(), now(), 1, 99, 0)`); err != nil {
 				return err

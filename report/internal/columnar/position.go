@@ -68,7 +68,7 @@ func (p position) saveSQL(table string) string {
 }
 
 // systemSQL changes when the data is copied logically, as by a major upgrade or pg_dump. Transaction IDs then lose their meaning.
-const systemSQL = `(SELECT system_identifier || '/' || 'change_log'::regclass::oid FROM pg_control_system())`
+const systemSQL = `(SELECT change_log_system())`
 
 // ownRowSQL selects the row of the copy $2 of node $1, if that row permits the step $3. The row is one step ahead if the
 // engine did not commit the last step.

@@ -26,6 +26,8 @@ type follower struct {
 	fail    context.CancelCauseFunc // ends the process, with the reason
 	turn    chan struct{}           // a mutex for steps, which a caller can stop waiting for
 	readers atomic.Int32            // the number of reports that use the process
+	reads   atomic.Int64            // the number of reports that have started
+	pacer   *pacer
 
 	confirming atomic.Int32 // the number of statements of confirm that wait in PostgreSQL
 }
@@ -177,17 +179,20 @@ func (f *follower) applyChanges(ctx context.Context, tx pgx.Tx, onlyExact bool) 
 type Snapshot func(use func(tx pgx.Tx) error) error
 
 // Read calls read with a session in which the copy equals the transaction that snapshot starts. If the copy cannot serve the
-// read, the error is ErrBehind or an *engine.Error.
-func (c *Copy) Read(ctx context.Context, snapshot Snapshot, read func(*engine.Session) error) error {
+// read, the error is ErrBehind or an *engine.Error. If read takes long, mayPause says whether the throttle may pause the engine.
+func (c *Copy) Read(ctx context.Context, snapshot Snapshot, mayPause func() bool, read func(*engine.Session) error) error {
 	f := c.follower.Load()
 	if f == nil || !c.Status().IsReady() {
 		return ErrBehind
 	}
+	f.pacer.add(1, 0)
+	defer f.pacer.add(-1, 0)
 	unlock, err := f.lock(ctx)
 	if err != nil {
 		return err
 	}
 	defer unlock()
+	f.reads.Add(1)
 	f.readers.Add(1)
 	defer f.readers.Add(-1)
 	err = snapshot(func(tx pgx.Tx) error {
@@ -200,7 +205,7 @@ func (c *Copy) Read(ctx context.Context, snapshot Snapshot, read func(*engine.Se
 		}
 		defer s.Close()
 		unlock()
-		return read(s)
+		return f.pacer.run(mayPause, func() error { return read(s) })
 	})
 	if requiresRebuild(err) {
 		f.fail(err)

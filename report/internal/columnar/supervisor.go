@@ -29,6 +29,12 @@ type Options struct {
 	Logger   *slog.Logger
 	Registry prometheus.Registerer
 
+	NodeMemoryBytes   int64 // if set, the engine gets less than MemoryBytes where PostgreSQL's shared buffers leave no room
+	HasNormalPriority bool  // keeps the engine from waiting for idle CPU time
+
+	StarvationWindow time.Duration // how long the engine may get almost no CPU time; 0 means 10 s
+	ReleaseDelay     time.Duration // how long the engine keeps its cache without reports, at least; 0 means 30 s
+
 	MemoryBytes   int64         // 0 means 1 GB
 	DiskBytes     int64         // 0 means a fifth of the disk
 	StepRows      int           // the number of changed rows after which a step ends; 0 means 200,000
@@ -53,6 +59,7 @@ func New(o Options) *Copy {
 	o.MemoryBytes, o.StepRows = cmp.Or(o.MemoryBytes, 1<<30), cmp.Or(o.StepRows, 200_000)
 	o.Interval, o.HangTimeout = cmp.Or(o.Interval, 2*time.Second), cmp.Or(o.HangTimeout, 30*time.Second)
 	o.CommitTimeout = cmp.Or(o.CommitTimeout, 10*time.Second)
+	o.StarvationWindow, o.ReleaseDelay = cmp.Or(o.StarvationWindow, starvationWindow), cmp.Or(o.ReleaseDelay, 30*time.Second)
 	c := &Copy{o: o, status: status{current: Status{Stage: stageStarting}, exactAt: time.Now()}}
 	if o.Dir == "" || o.Program == Off {
 		c.status.setProblem(errOff)
@@ -75,10 +82,15 @@ func (c *Copy) Run(ctx context.Context) {
 		<-ctx.Done()
 	}
 	var crashes, rebuilds streak
-	for ctx.Err() == nil {
-		err := c.serve(ctx)
+	for isNormal := c.o.HasNormalPriority; ctx.Err() == nil; {
+		err := c.serve(ctx, isNormal)
 		if ctx.Err() != nil {
 			return
+		}
+		if errors.Is(err, errStarved) || errors.Is(err, errRecovered) {
+			isNormal = errors.Is(err, errStarved)
+			c.o.Logger.InfoContext(ctx, "restarting the report engine with another CPU priority", "reason", err)
+			continue
 		}
 		if errors.Is(err, errRewritten) {
 			if err = c.o.adoptRewrittenFile(); err == nil {
@@ -150,21 +162,26 @@ func (c *Copy) discard(ctx context.Context) {
 	_ = unregister(ctx, c.o.DB, c.o.Node) // Otherwise Prune deletes the row after a day.
 }
 
-// serve runs one engine process, and returns why the process had to end.
-func (c *Copy) serve(ctx context.Context) error {
-	process, err := c.start(ctx)
+// serve runs one engine process, at normal or at idle priority, and returns why the process had to end.
+func (c *Copy) serve(ctx context.Context, isNormal bool) error {
+	process, err := c.start(ctx, isNormal)
 	if err != nil {
 		return err
 	}
 	ctx, fail := context.WithCancelCause(ctx)
 	f := &follower{Options: c.o, status: &c.status, process: process, fail: fail, turn: make(chan struct{}, 1)}
+	f.pacer = f.newPacer(ctx)
 	c.status.clearProblem(errMissing)
 	c.follower.Store(f)
 	var workers sync.WaitGroup
-	workers.Go(func() { fail(panics.Catch(ctx, "the report engine's watchdog", func() error { return f.watch(ctx) })) })
-	workers.Go(func() {
-		fail(panics.Catch(ctx, "the update of the columnar copy", func() error { return f.follow(ctx) }))
-	})
+	for name, work := range map[string]func(context.Context) error{
+		"the report engine's watchdog":    f.watch,
+		"the update of the columnar copy": f.follow,
+		"the report engine's memory":      f.manageMemory,
+		"the report engine's priority":    func(ctx context.Context) error { return f.watchPriority(ctx, isNormal) },
+	} {
+		workers.Go(func() { fail(panics.Catch(ctx, name, func() error { return work(ctx) })) })
+	}
 	<-ctx.Done()
 	c.follower.Store(nil)
 	process.Stop()
@@ -173,7 +190,7 @@ func (c *Copy) serve(ctx context.Context) error {
 	return context.Cause(ctx)
 }
 
-func (c *Copy) start(ctx context.Context) (*engine.Process, error) {
+func (c *Copy) start(ctx context.Context, isNormal bool) (*engine.Process, error) {
 	program, err := engine.Find(c.o.Program)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", errMissing, err)
@@ -187,7 +204,7 @@ func (c *Copy) start(ctx context.Context) (*engine.Process, error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, 2*c.o.HangTimeout)
 	defer cancel()
-	process, err := engine.Start(ctx, program, engine.Config{File: c.o.file(), MemoryBytes: c.o.MemoryBytes, SpillBytes: space})
+	process, err := engine.Start(ctx, program, engine.Config{File: c.o.file(), MemoryBytes: c.o.MemoryBytes, SpillBytes: space, HasNormalPriority: isNormal})
 	if errors.Is(err, context.DeadlineExceeded) {
 		err = fmt.Errorf("the engine did not start within %v", 2*c.o.HangTimeout)
 	}

@@ -1,8 +1,11 @@
 package eventsql
 
 import (
+	"bytes"
 	"context"
+	"encoding/binary"
 	"fmt"
+	"math"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -47,11 +50,20 @@ const eventBytesSQL = `(SELECT sum(heap_bytes)::bigint FROM event_partition)`
 // RowsSQL estimates how many rows a report has to read for each metric. The divisors convert table sizes in bytes to rows.
 const RowsSQL = `SELECT ` + eventBytesSQL + ` / 110 + pg_relation_size('exposure') / 30`
 
-// IsSmall reports whether a run has so few units that PostgreSQL computes its report quickly. The run 0 stands for all units.
+// IsSmall reports whether PostgreSQL can compute a result quickly. run is the ID of a run, or 0 for a result on all units. The table
+// exposure has no index by run, so IsSmall counts in the lowest unit keys of a large table. Those keys are a random sample.
 func IsSmall(ctx context.Context, tx pgx.Tx, run int32) (small bool, err error) {
-	const maxUnits, maxEventBytes = 20_000, 32 << 20
-	err = tx.QueryRow(ctx, `
-SELECT CASE $1::integer WHEN 0 THEN `+eventBytesSQL+` < $3 ELSE NOT EXISTS (SELECT FROM exposure WHERE run_id = $1 OFFSET $2) END`,
-		run, maxUnits, maxEventBytes).Scan(&small)
+	const maxUnits, maxEventBytes, sampleBytes = 20_000, 32 << 20, 8 << 20
+	var eventBytes, exposureBytes int64
+	if err := tx.QueryRow(ctx, `SELECT `+eventBytesSQL+`, pg_relation_size('exposure')`).Scan(&eventBytes, &exposureBytes); err != nil || run == 0 {
+		return err == nil && eventBytes < maxEventBytes, err
+	}
+	share, lastKey := 1.0, [16]byte(bytes.Repeat([]byte{0xff}, 16))
+	if exposureBytes > sampleBytes {
+		share = float64(sampleBytes) / float64(exposureBytes)
+		binary.BigEndian.PutUint32(lastKey[:], uint32(share*math.MaxUint32))
+	}
+	err = tx.QueryRow(ctx, `SELECT count(*) <= $3 FROM exposure WHERE run_id = $1 AND unit_key <= $2`, pgx.QueryExecModeCacheDescribe,
+		run, lastKey, int64(share*maxUnits)).Scan(&small)
 	return small, err
 }

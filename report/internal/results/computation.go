@@ -70,14 +70,14 @@ func (c *computation) servesLaterRequest(isRepeat bool) bool {
 func (s *Store) find(job Job) *computation {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.running[job.key()+job.Basis]
+	return s.running[job.id()]
 }
 
 // start returns the job's computation, and whether this call has started it. The computation is nil unless the Store is started.
 func (s *Store) start(ctx context.Context, job Job) (c *computation, isOwn bool, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	id := job.key() + job.Basis
+	id := job.id()
 	if c = s.running[id]; c != nil || s.running == nil {
 		return c, false, nil
 	}
@@ -121,7 +121,8 @@ func (s *Store) compute(ctx context.Context, job Job, t *Tracker) (outcome Outco
 	}
 	switch {
 	case err == nil && outcome.RefreshAfter > 0:
-		_ = s.exec(ctx, storeSQL, job.key(), job.Run, job.Request, job.Basis, text, time.Since(t.started), outcome.RefreshAfter, outcome.Inputs)
+		_ = s.exec(ctx, storeSQL, job.key(), job.Run, job.Request, job.Basis, text, time.Since(t.started), outcome.RefreshAfter,
+			outcome.Inputs, outcome.Facts)
 	case err == nil || isRefusal(err):
 		_ = s.exec(ctx, deleteSQL, job.key())
 	default:
@@ -144,28 +145,6 @@ func computeSafely(ctx context.Context, job Job, t *Tracker) (outcome Outcome, e
 func isRefusal(err error) bool {
 	_, isInvalid := errors.AsType[*experiment.InvalidError](err)
 	return isInvalid || errors.Is(err, experiment.ErrNotFound)
-}
-
-// Refresh computes the stored results that are due, one at a time. It also resumes the computations of a node that has stopped.
-// describe returns the job for a Job.Request.
-func (s *Store) Refresh(ctx context.Context, describe func(context.Context, json.RawMessage) (Job, error)) error {
-	if err := s.deleteUnusable(ctx); err != nil {
-		return err
-	}
-	due, err := s.listDue(ctx)
-	errs := []error{err}
-	for _, request := range due {
-		job, err := describe(ctx, request)
-		if isRefusal(err) || err == nil && job.key() != Hash(request) { // Another release may write its requests differently.
-			err = s.exec(ctx, deleteSQL, Hash(request))
-		} else if err == nil {
-			err = s.computeAndWait(ctx, job)
-		}
-		if !isRefusal(err) {
-			errs = append(errs, err)
-		}
-	}
-	return errors.Join(errs...)
 }
 
 func (s *Store) computeAndWait(ctx context.Context, job Job) error {

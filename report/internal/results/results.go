@@ -17,6 +17,7 @@ import (
 	"github.com/xpd-platform/xpd/internal/inputs"
 	"github.com/xpd-platform/xpd/internal/pgtx"
 	"github.com/xpd-platform/xpd/report/content"
+	"github.com/xpd-platform/xpd/report/internal/refresh"
 )
 
 // Job describes a result and how to compute it.
@@ -35,18 +36,25 @@ func Hash(data []byte) string {
 
 func (j Job) key() string { return Hash(j.Request) }
 
+// id identifies the request together with its definitions.
+func (j Job) id() string { return j.key() + j.Basis }
+
 // Outcome is the result of a computation.
 type Outcome struct {
 	Value any // is stored as JSON
-	// RefreshAfter is the age at which the stored value should be computed again. It is 0 for a value that is cheap enough to
+	// RefreshAfter is the lowest age at which live traffic makes the stored value due. It is 0 for a value that is cheap enough to
 	// compute for each request.
 	RefreshAfter time.Duration
 	Inputs       []inputs.Input // as observed in the computation's first snapshot
+	Facts        refresh.Facts
 }
 
 // Origin says how current a result is.
 type Origin struct {
-	IsStored    bool // unless this is set, the result includes everything that was committed before the request
+	IsStored bool // unless this is set, the result includes everything that was committed before the request
+	// IsUnchanged marks a result that was computed earlier, but whose inputs have not changed. The caller should advance its watermark
+	// to the time of the request. IsStored is then false.
+	IsUnchanged bool
 	Inputs      []inputs.Input
 	NewerDataAt time.Time // the latest change of the inputs that the result lacks, or zero
 }
@@ -74,6 +82,8 @@ type Store struct {
 	mu      sync.Mutex
 	running map[string]*computation // by key and basis; nil unless the Store is started
 	workers sync.WaitGroup
+
+	monitored monitoredResults
 }
 
 // New returns a Store. writer may be nil.
@@ -105,6 +115,8 @@ type Wait struct {
 	Recompute bool
 	// OnlyNew does not wait for a computation that is already older than Timeout.
 	OnlyNew bool
+	// IsMonitor marks the periodic request of a guardrail or an alert, which does not count as somebody looking at the result.
+	IsMonitor bool
 }
 
 // Get returns the job's stored result, or else computes the result. If the wait ends first, the error is a *ComputingError.
@@ -144,7 +156,7 @@ func (r *request) try(ctx context.Context) (value any, origin Origin, err error)
 		return nil, Origin{}, err
 	case r.wait.Recompute && !row.expectsRepeat() && r.awaited == nil:
 	case row.Result != nil && (!r.wait.Recompute || !row.expectsRepeat()):
-		r.markRequested(ctx, r.job, row)
+		r.markRequested(ctx, row)
 		return row.Result, row.origin(), nil
 	case row.Progress != nil && r.find(r.job) == nil: // Another node computes the result.
 		r.awaited = &row.Progress.Progress
@@ -152,6 +164,10 @@ func (r *request) try(ctx context.Context) (value any, origin Origin, err error)
 		pause, cancel := context.WithTimeout(context.WithoutCancel(ctx), pollInterval)
 		defer cancel()
 		return nil, Origin{}, r.await(ctx, pause.Done(), func() content.Progress { return row.Progress.Progress })
+	case r.wait.IsMonitor:
+		if text := r.monitored.get(r.job, row.Changes); text != nil {
+			return text, Origin{IsUnchanged: true}, nil
+		}
 	}
 	return r.computeHere(ctx)
 }
@@ -179,6 +195,9 @@ func (r *request) computeHere(ctx context.Context) (value any, origin Origin, er
 	case c.err != nil:
 		return nil, Origin{}, c.err
 	case isOwn:
+		if r.wait.IsMonitor && c.outcome.RefreshAfter == 0 {
+			r.monitored.put(r.job, c)
+		}
 		return c.outcome.Value, Origin{Inputs: c.outcome.Inputs}, nil
 	case isLater && len(c.outcome.Inputs) > 0:
 		return r.reuse(ctx, c)

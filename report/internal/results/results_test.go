@@ -11,7 +11,9 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/internal/pgtest"
 	"github.com/xpd-platform/xpd/internal/poll"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/migrations"
+	"github.com/xpd-platform/xpd/report/internal/refresh"
 	"github.com/xpd-platform/xpd/report/internal/results"
 )
 
@@ -114,7 +116,7 @@ func TestStore_replacesAStoredResult(t *testing.T) {
 	expectValue(t, s, c.job("v2"), false, 3)
 	refresh(`computed_at = now() - interval '59 minutes'`, nil)
 	expectValue(t, s, c.job("v2"), false, 3)
-	refresh(`computed_at = now() - interval '61 minutes', requested_at = now() - interval '1 day'`, nil) // No client has requested the result recently.
+	refresh(`computed_at = now() - interval '61 minutes', viewed_at = DEFAULT, requested_at = now() - interval '1 day'`, nil) // No client has requested the result recently.
 	expectValue(t, s, c.job("v2"), false, 3)
 	refresh(`computed_at = now() - interval '61 minutes'`, nil)
 	expectValue(t, s, c.job("v2"), false, 4)
@@ -131,4 +133,28 @@ func TestStore_repeatsASmallComputation(t *testing.T) {
 	time.AfterFunc(100*time.Millisecond, func() { close(c.release) }) // The next request normally arrives first. Either order is valid.
 	expectValue(t, s, c.job("v1"), false, 2)
 	expectValue(t, s, c.job("v1"), false, 3)
+}
+
+// Guardrails and alerts repeat their requests for small results, which are not stored.
+func TestStore_repeatsNoComputationForAMonitorWithoutNewData(t *testing.T) {
+	t.Parallel()
+	db, calls := pgtest.DB{Pool: pgtest.NewMigrated(t, migrations.Apply)}, 0
+	s, _ := startNode(t, db)
+	job := results.Job{Request: json.RawMessage(`{}`), Compute: func(ctx context.Context, _ *results.Tracker) (results.Outcome, error) {
+		calls++
+		out := results.Outcome{Value: calls, Facts: refresh.Facts{ValidFor: time.Hour}}
+		err := db.Pool.QueryRow(ctx, `SELECT count_changes()`).Scan(&out.Facts.Changes)
+		return out, err
+	}}
+	expect := func(isMonitor bool, want int) {
+		t.Helper()
+		if got, _, err := results.Get[int](t.Context(), s, job, results.Wait{Timeout: time.Minute, IsMonitor: isMonitor}); got != want || err != nil {
+			t.Errorf("Get() = %d, %v, want %d", got, err, want)
+		}
+	}
+	expect(true, 1)
+	expect(true, 1)
+	expect(false, 2)
+	testkit.Must(db.Pool.Exec(t.Context(), `INSERT INTO assignment VALUES (gen_random_uuid(), now(), 1, 1, 0)`))(t)
+	expect(true, 3)
 }

@@ -11,7 +11,7 @@ import (
 // ReportEngine holds the flags of the report engine.
 type ReportEngine struct {
 	Program  string `name:"report-engine" default:"auto" env:"XPD_REPORT_ENGINE" placeholder:"PATH" help:"Program that computes reports on a columnar copy of the data: auto (xpd-engine beside xpd or in PATH), off, or a path."`
-	MemoryMB int    `name:"report-engine-memory-mb" env:"XPD_REPORT_ENGINE_MEMORY_MB" placeholder:"MB" help:"Memory limit of the report engine's queries, at least 256 (default: an eighth of the node's memory, from 256 to 1024). The process can use 1.5 times as much."`
+	MemoryMB int    `name:"report-engine-memory-mb" env:"XPD_REPORT_ENGINE_MEMORY_MB" placeholder:"MB" help:"Memory limit of the report engine's queries, at least 256 (default: a sixth of the node's memory, or less beside large shared buffers). The process can use 1.5 times as much."`
 	DiskMB   int    `name:"report-engine-disk-mb" env:"XPD_REPORT_ENGINE_DISK_MB" placeholder:"MB" help:"Disk budget of the report engine (default: 20 % of the disk). The columnar copy may take half, and the rest is for temporary files."`
 }
 
@@ -32,7 +32,7 @@ func (e ReportEngine) memoryLimit(nodeMemory int64) int64 {
 	if e.Program == "off" {
 		return 0
 	}
-	return cmp.Or(int64(e.MemoryMB)<<20, min(max(nodeMemory/8, minEngineMemoryMB<<20), 1<<30))
+	return cmp.Or(int64(e.MemoryMB)<<20, max(nodeMemory/6, minEngineMemoryMB<<20))
 }
 
 // engineOptions returns the configuration of this node's report engine. A witness stores no data, so it has no engine.
@@ -44,6 +44,9 @@ func (d *daemon) engineOptions() report.EngineOptions {
 	flags := d.ReportEngine
 	o := report.EngineOptions{
 		Dir: filepath.Join(d.Dir, "columnar"), Node: string(d.Node), MemoryBytes: flags.memoryLimit(memory), DiskBytes: int64(flags.DiskMB) << 20,
+	}
+	if flags.MemoryMB == 0 {
+		o.NodeMemoryBytes = memory
 	}
 	if flags.Program != "auto" {
 		o.Program = flags.Program

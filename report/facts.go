@@ -1,0 +1,114 @@
+package report
+
+import (
+	"slices"
+	"time"
+
+	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/report/content"
+	"github.com/xpd-platform/xpd/report/internal/analysis"
+	"github.com/xpd-platform/xpd/report/internal/refresh"
+)
+
+const (
+	// A result is stored if it covers defaultStoreAbove units, or a fifth of them and its computation took longer than slowThreshold.
+	defaultStoreAbove = 100_000
+	slowThreshold     = 2 * time.Second
+
+	// quarterHour divides the offset of every time zone, so each day begins at a multiple of it.
+	quarterHour = 15 * time.Minute
+	// growthPerUnit is the number of changed rows for each unit of a result that counts as considerable growth. A session of a new unit
+	// changes about 20 rows, so the units have then grown by up to a tenth.
+	growthPerUnit = 2
+)
+
+// chooseMinInterval returns the lowest age at which live traffic makes a result due, or 0 if the result is not to be stored.
+func (r *reading) chooseMinInterval(units int64) time.Duration {
+	// A small result must include the latest events even on a busy host, so it is stored only if requests are about to time out.
+	isSmall := units < r.o.StoreAbove/5 && r.took < DefaultTimeout/2
+	if units < r.o.StoreAbove && (r.took < slowThreshold || isSmall) {
+		return 0
+	}
+	if r.engine == content.FromDuckDB {
+		return max(30*time.Second, 2*r.took)
+	}
+	return max(time.Minute, 10*r.took)
+}
+
+// collectFacts returns what the refresh policy needs to know about the result of a computation that began at started.
+func (r *reading) collectFacts(p plan, value any, units int64, started time.Time) refresh.Facts {
+	f := refresh.Facts{Changes: r.changes, IsGuarded: r.isGuarded, RunAge: time.Duration(r.runAge.Load())}
+	var end time.Time
+	if len(p.inputs) > 0 {
+		end = p.inputs[0].Until // of the events
+	}
+	if end.IsZero() || end.After(started) {
+		f.GrowthRows = growthPerUnit * max(units, 1)
+	}
+	expiry := nextMultiple(started, quarterHour)
+	if out, ok := value.(Report); ok && p.reportsOn != nil {
+		expiry = findReportExpiry(*p.reportsOn, *p.request.Report, out, end, started)
+		f.UnitsToLimit = countUnitsToLimit(*p.reportsOn, out)
+	}
+	f.ValidFor = min(expiry.Sub(started), refresh.MaxValidity)
+	return f
+}
+
+// findReportExpiry returns the first time after now at which the same data can give another report. end is the end of the report's
+// events, or zero.
+func findReportExpiry(e experiment.Experiment, s Settings, out Report, end, now time.Time) time.Time {
+	const settlingTime = 2 * time.Hour // An interim analysis becomes final an hour after its last data.
+	expiry := now.Add(refresh.MaxValidity)
+	if !end.IsZero() && now.Sub(end) > settlingTime {
+		return expiry
+	}
+	times := []time.Time{end, out.EnrollsFrom}
+	if e.End != nil {
+		times = append(times, *e.End)
+	}
+	if plan := out.Method.Plan; plan != nil && plan.Pending != nil {
+		times = append(times, plan.Pending.Until)
+	}
+	if s.Days > 0 || e.PlannedUnits > 0 {
+		times = append(times, nextMultiple(now, time.Hour))
+	}
+	for _, m := range analysis.MetricsOf(e) {
+		if m.Window == nil {
+			continue
+		}
+		step := time.Hour
+		if analysis.Hours(m.Window.ToHours)%time.Hour != 0 || !end.IsZero() { // Such windows close continuously; see Scope.WindowCutoff.
+			step = quarterHour
+		}
+		times = append(times, nextMultiple(now, step))
+	}
+	for _, t := range times {
+		if t.After(now) && t.Before(expiry) {
+			expiry = t
+		}
+	}
+	return expiry
+}
+
+func nextMultiple(t time.Time, step time.Duration) time.Time { return t.Truncate(step).Add(step) }
+
+// countUnitsToLimit returns how many more units e may enroll, or 0 if no limit is ahead.
+func countUnitsToLimit(e experiment.Experiment, out Report) int64 {
+	remaining := e.MaxUnits
+	for _, t := range out.Treatments {
+		remaining -= t.Assigned
+	}
+	return max(remaining, 0)
+}
+
+// isGuardedBy reports whether package autopause may act on the report of e with the canonical settings s.
+func isGuardedBy(e experiment.Experiment, s Settings) bool {
+	actsOnHarm := slices.ContainsFunc(e.Metrics, func(m experiment.Metric) bool { return m.Guardrail && m.OnHarm != "" })
+	isGuarded := actsOnHarm || len(e.Ramp) > 0 || e.MaxUnits > 0
+	return isGuarded && e.State.Live() && s == Settings{Run: s.Run, Conflicting: s.Conflicting}
+}
+
+// isUrgent reports whether the computation guards a young run. It may be called while the computation runs.
+func (r *reading) isUrgent() bool {
+	return refresh.Facts{IsGuarded: r.isGuarded, RunAge: time.Duration(r.runAge.Load())}.IsUrgent()
+}

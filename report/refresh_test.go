@@ -1,0 +1,97 @@
+package report_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/testkit"
+	"github.com/xpd-platform/xpd/report"
+)
+
+// newRunningStoredStory returns a running experiment whose report the monitors have requested, and nobody has viewed.
+func newRunningStoredStory(t *testing.T, change func(*experiment.Definition)) *story {
+	t.Helper()
+	s := newStory(t, change)
+	s.Reporter = s.runReporter(t, report.Options{StoreAbove: 1, Now: s.now})
+	s.simulateWave(100, 10, 12)
+	s.monitor()
+	return s
+}
+
+func (s *story) monitor() (r report.Report) {
+	s.t.Helper()
+	testkit.Await(s.t, "the report", func() bool {
+		var err error
+		if r, err = s.ReportIfReady(s.t.Context(), "button"); !report.IsComputing(err) {
+			testkit.NoError(s.t, err)
+		}
+		return err == nil
+	})
+	return r
+}
+
+// addLiveTraffic stores an event as a request does, without a record in input_change.
+func (s *story) addLiveTraffic() {
+	s.exec(`INSERT INTO event_intake (id, unit_key, occurred_at, received_at, type) VALUES (gen_random_uuid(), gen_random_uuid(), $1, $1, 'view')`, s.now())
+}
+
+// isRefreshedAfter lets the stored result grow older by d, and reports whether the background task then computes it again.
+func (s *story) isRefreshedAfter(d time.Duration) (isRefreshed bool) {
+	s.t.Helper()
+	s.advanceClock(d)
+	var before time.Time
+	testkit.NoError(s.t, s.pool.QueryRow(s.t.Context(), `
+UPDATE report_result SET computed_at = computed_at - $1::interval, viewed_at = viewed_at - $1::interval, refresh_after = '30 seconds' RETURNING computed_at`, d).Scan(&before))
+	s.runKeeper()
+	testkit.NoError(s.t, s.pool.QueryRow(s.t.Context(), `SELECT computed_at > $1 FROM report_result`, before).Scan(&isRefreshed))
+	return isRefreshed
+}
+
+func TestStoredReport_onlyAdvancesItsWatermarkWithoutNewData(t *testing.T) {
+	t.Parallel()
+	s := newRunningStoredStory(t, nil)
+	if s.isRefreshedAfter(20 * time.Hour) {
+		t.Error("the report was computed again without new data")
+	}
+	if r := s.readCurrentReport(); !r.Watermark.Equal(s.now()) {
+		t.Errorf("without new data, the watermark is %v, want %v", r.Watermark, s.now())
+	}
+	s.addLiveTraffic()
+	if r := s.monitor(); !r.Watermark.Equal(s.now().Add(-20 * time.Hour)) {
+		t.Errorf("with new data, the watermark is %v, want the time of the computation", r.Watermark)
+	}
+}
+
+func TestStoredReport_isRefreshedByNeed(t *testing.T) {
+	t.Parallel()
+	withWindow := func(d *experiment.Definition) { d.Metrics[0].Window = &experiment.Window{ToHours: 24} }
+	withLimit := func(d *experiment.Definition) { d.MaxUnits = 201 }
+	for name, tt := range map[string]struct {
+		change     func(*experiment.Definition)
+		act        func(*story)
+		notBy, due time.Duration
+	}{
+		"live traffic": {nil, (*story).addLiveTraffic, 30 * time.Minute, time.Hour},
+		"a viewer": {nil, func(s *story) {
+			s.addLiveTraffic()
+			s.readCurrentReport()
+		}, 0, 30 * time.Second},
+		"an enrollment limit": {withLimit, (*story).addLiveTraffic, 0, 30 * time.Second},
+		"a window":            {withWindow, func(*story) {}, 0, time.Hour},
+		"an erasure": {nil, func(s *story) {
+			testkit.Must(s.ForgetUnit(s.t.Context(), unit("a1-1")))(s.t)
+		}, 0, 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := newRunningStoredStory(t, tt.change)
+			if tt.act(s); tt.notBy > 0 && s.isRefreshedAfter(tt.notBy) {
+				t.Errorf("the report was refreshed after %v", tt.notBy)
+			}
+			if !s.isRefreshedAfter(tt.due) {
+				t.Errorf("the report was not refreshed after %v", tt.due)
+			}
+		})
+	}
+}
