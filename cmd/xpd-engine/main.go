@@ -52,6 +52,9 @@ func run(command string) error {
 func restartWithLowPriority() error {
 	runtime.LockOSThread()
 	_ = unix.Setpriority(unix.PRIO_PROCESS, 0, lowestPriority)
+	// A process of another group must wait for the end of the engine's time slice, for up to 4 ms. Linux 6.12 and later accept a shorter slice,
+	// which the thread keeps under the idle policy.
+	_ = unix.SchedSetAttr(0, &unix.SchedAttr{Policy: unix.SCHED_BATCH, Nice: lowestPriority, Runtime: uint64(100 * time.Microsecond)}, 0)
 	_ = unix.SchedSetAttr(0, &unix.SchedAttr{Policy: unix.SCHED_IDLE, Nice: lowestPriority}, 0)
 	_ = unix.Prctl(unix.PR_SET_PDEATHSIG, uintptr(unix.SIGCONT), 0, 0, 0)
 	lowerSessionPriority()

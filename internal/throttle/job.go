@@ -80,6 +80,12 @@ func Rest(ctx context.Context) error {
 	return YieldDuring(ctx, func() error { return sleep(ctx, time.Duration(float64(worked)*min((1-share)/share, maxFactor))) })
 }
 
+// HasRequests reports whether the cluster is serving requests. Unlike IsLimited, it also works outside a job.
+func HasRequests(ctx context.Context) bool {
+	t, _ := ctx.Value(throttleKey{}).(*Throttle)
+	return t != nil && t.Status().Share < 1
+}
+
 // IsLimited reports whether the job of ctx should use small batches, because the cluster is serving requests.
 func IsLimited(ctx context.Context) bool {
 	j, _ := ctx.Value(jobKey{}).(*job)

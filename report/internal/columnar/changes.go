@@ -45,7 +45,7 @@ func (c *changes) add(keys []byte, replaces bool) {
 
 // apply gives the changed rows of the copy their state in tx.
 func (c *changes) apply(ctx context.Context, tx pgx.Tx, s *engine.Session) error {
-	const keysPerQuery = 2000
+	const keysPerInsert = 2000
 	if len(c.keys) == 0 {
 		return nil
 	}
@@ -53,8 +53,8 @@ func (c *changes) apply(ctx context.Context, tx pgx.Tx, s *engine.Session) error
 	if err := throttle.YieldDuring(ctx, func() error { return c.deleteByKey(ctx, s, replaced) }); err != nil {
 		return err
 	}
-	for keys := range slices.Chunk(c.keys, keysPerQuery) {
-		rows, err := c.readByKey(ctx, tx, keys)
+	for keys := range slices.Chunk(c.keys, keysPerInsert) {
+		rows, err := c.readGently(ctx, tx, keys)
 		if err != nil {
 			return err
 		}
@@ -63,6 +63,25 @@ func (c *changes) apply(ctx context.Context, tx pgx.Tx, s *engine.Session) error
 		}
 	}
 	return nil
+}
+
+// readGently is readByKey. PostgreSQL reads the rows at normal priority, so a routine step beside requests reads for about a millisecond at a
+// time, and pauses for as long. The throttle paces a large step instead.
+func (c *changes) readGently(ctx context.Context, tx pgx.Tx, keys []rowKey) (all engine.Rows, err error) {
+	const keysPerQuery = 150
+	if !throttle.HasRequests(ctx) || throttle.IsLimited(ctx) {
+		return c.readByKey(ctx, tx, keys)
+	}
+	for part := range slices.Chunk(keys, keysPerQuery) {
+		started := time.Now()
+		rows, err := c.readByKey(ctx, tx, part)
+		if err != nil {
+			return all, err
+		}
+		all = engine.Rows{Types: rows.Types, Count: all.Count + rows.Count, Data: append(all.Data, rows.Data...)}
+		pause(ctx, time.Since(started))
+	}
+	return all, nil
 }
 
 // batch is the work of one step.
