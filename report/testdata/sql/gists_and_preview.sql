@@ -1,10 +1,13 @@
-SELECT CASE WHEN basis = $2 AND NOT is_erased THEN result END, CASE WHEN claimed_until > now() THEN progress END,
-  EXISTS (SELECT FROM report_result WHERE run_id = $3 AND result IS NOT NULL),
-  (requested_at < now() - interval '30 seconds') IS TRUE, (greatest(claimed_until, computed_at + 2 * refresh_after) < now()) IS TRUE,
-  inputs, changed_at, is_erased
+SELECT coalesce(facts, '{}'), coalesce(refresh_after, '0'), now() - greatest(computed_at, now() - interval '365 days'),
+  now() - greatest(requested_at, now() - interval '365 days'), now() - greatest(viewed_at, now() - interval '365 days'),
+  changed_at IS NOT NULL, coalesce(now() - changed_at, '0'), coalesce(early_refreshes, 0), (SELECT count_changes()),
+  CASE WHEN basis = $2 AND NOT is_erased THEN result END, CASE WHEN claimed_until > now() THEN progress END,
+  EXISTS (SELECT FROM report_result WHERE run_id = $3 AND result IS NOT NULL), (claimed_until > now()) IS TRUE, inputs, changed_at, is_erased
 FROM (SELECT $1::text AS key) wanted LEFT JOIN report_result USING (key), missed_changes(inputs);
 
-SELECT CASE $1::integer WHEN 0 THEN (SELECT sum(heap_bytes)::bigint FROM event_partition) < $3 ELSE NOT EXISTS (SELECT FROM exposure WHERE run_id = $1 OFFSET $2) END;
+SELECT (SELECT sum(heap_bytes)::bigint FROM event_partition), pg_relation_size('exposure');
+
+SELECT count(*) <= $3 FROM exposure WHERE run_id = $1 AND unit_key <= $2;
 
 SET LOCAL synchronous_commit = local; SET LOCAL lock_timeout = '1s';
 

@@ -45,4 +45,4 @@ FROM (SELECT *, NOT excluded AND ($3::boolean OR NOT conflicting) AS counts FROM
 GROUP BY 1, 2, 3
 ORDER BY 1, 2, 3;
 
-SELECT json_object_agg(kind, no) FROM (SELECT kind, max(no) AS no FROM input_change GROUP BY kind) latest;
+SELECT json_object_agg(kind, no), count_changes() FROM (SELECT kind, max(no) AS no FROM input_change GROUP BY kind) latest;
