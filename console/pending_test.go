@@ -52,18 +52,24 @@ const recomputeLink = `href="([^"]+)">Recompute now`
 
 func TestStoredResults_showTheirAgeAndCanBeRecomputed(t *testing.T) {
 	t.Parallel()
-	s, _ := newStoringShop(t)
+	s, pool := newStoringShop(t)
+	sendEvent := func() { // A result without newer data would be current.
+		testkit.Must(pool.Exec(t.Context(), `
+INSERT INTO event_intake (id, unit_key, occurred_at, received_at, type) VALUES (gen_random_uuid(), gen_random_uuid(), now(), now(), 'view')`))(t)
+	}
 	for _, page := range []string{
 		"experiments/large?", "experiments/large/breakdown?by=device&", "experiments/large/history?", "figures?experiment=large&", "domains/everyone/result?",
 	} {
 		path := "/console/" + page + "wait=1"
+		s.readPageText(path)
+		sendEvent()
 		first := s.findURL(t, path, recomputeLink) // The link identifies the result that the page shows.
 		checkContains(t, s.readPageText(path), "Computed 5 minutes ago")
 		if s.findURL(t, path, recomputeLink) != first {
 			t.Errorf("%s does not show the stored result", page)
 		}
 		second := s.findURL(t, first+"&wait=1", recomputeLink)
-		if second == first {
+		if sendEvent(); second == first {
 			t.Errorf("%s was not recomputed", page)
 		}
 		if s.findURL(t, first+"&wait=1", recomputeLink) != second {

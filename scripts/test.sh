@@ -76,17 +76,22 @@ run_suite() {
     stage packages -p 3 -skip "$browser|$search" $(all_packages | except "$replication|$tools|$clusters|$servers")
     stage failover ./simulation/smoke
     ;;
-  changed)
-    local packages
-    packages=$(scripts/changed-packages.sh "${BASE:-}")
-    only "$replication|$tools|$clusters|$servers" <<<"$packages" | sed "s,^$module/,Left to the longer suites: ," || true
-    packages=$(grep -xFf <(all_packages) <<<"$packages" | except "$replication|$tools|$clusters|$servers") || {
+  changed) # The changed packages have both cores to themselves, and their failure is the answer.
+    local group packages hasTests=
+    tune_for_many_packages
+    for group in changed importers; do
+      packages=$(scripts/changed-packages.sh $group "${BASE:-}")
+      only "$replication|$tools|$clusters|$servers" <<<"$packages" | sed "s,^$module/,Left to the longer suites: ," || true
+      packages=$(grep -xFf <(all_packages) <<<"$packages" | except "$replication|$tools|$clusters|$servers") || continue
+      hasTests=yes
+      # shellcheck disable=SC2086 # a list
+      stage $group -p 3 -skip "$browser|$search" $packages
+      [[ -z $failed ]] || break
+    done
+    [[ -n $hasTests ]] || {
       echo "The changes since ${BASE:-HEAD} affect no package of make test. To include commits, run make test-changed BASE=main or BASE=HEAD~1."
       exit 0
     }
-    tune_for_many_packages
-    # shellcheck disable=SC2086 # a list
-    stage packages -p 3 -skip "$browser|$search" $packages
     ;;
   cluster)
     CGO_ENABLED=1 stage race -race -p 2 $(all_packages | except "$pure|$long|$checks|$tools|$clusters|$servers" | slowest_first)

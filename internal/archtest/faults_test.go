@@ -98,7 +98,7 @@ func findUniqueTest(tests map[string]faultTest, prefix, suffix string) string {
 func findFaultTests(t *testing.T) map[string]faultTest {
 	t.Helper()
 	all := map[string]faultTest{}
-	for dir, where := range map[string]string{"../../simulation": "loopback", "../../simulation/netns": "netns"} {
+	for dir, where := range map[string]string{"../../simulation": "loopback", "../../simulation/backups": "loopback", "../../simulation/netns": "netns"} {
 		files, err := filepath.Glob(filepath.Join(dir, "*_test.go"))
 		if err != nil || len(files) == 0 {
 			t.Fatalf("no tests in %s: %v", dir, err)

@@ -18,7 +18,7 @@ import (
 // repository lacks a segment too, the standby is cloned.
 func TestF41_StandbyCatchesUpFromTheRepository(t *testing.T) {
 	t.Parallel()
-	faulttest.Slow(t)
+	slow(t)
 	b := newBed(t, localcluster.Options{Settings: []string{
 		"archive_mode=on", "max_slot_wal_keep_size=16MB", "wal_keep_size=0", "max_wal_size=32MB", "min_wal_size=32MB",
 	}}).start()
@@ -51,6 +51,12 @@ func TestF41_StandbyCatchesUpFromTheRepository(t *testing.T) {
 	if os.SameFile(before, b.statData(standby)) {
 		t.Errorf("%s was not cloned, although a segment is missing", standby)
 	}
+}
+
+// slow has the name by which the check of the fault table recognizes a slow test.
+func slow(t *testing.T) {
+	t.Helper()
+	faulttest.Slow(t)
 }
 
 func (b *bed) findStandby() pgcluster.NodeID {

@@ -7,8 +7,8 @@ import (
 	"github.com/xpd-platform/xpd/report/content"
 )
 
-// recomputeParam asks to replace a stored result. Its value is the time of that result, so a reload or a poll of the
-// same URL does not recompute the replacement.
+// recomputeParam asks to replace a stored result. Its value is the time of that result, and only a result that is not newer is
+// replaced. A reload or a poll of the same URL therefore does not recompute the replacement.
 const recomputeParam = "recompute"
 
 // ResultQuery requests a result that the API may have stored, and returns its age.
@@ -21,7 +21,7 @@ func (v *Visit) FetchResult(query ResultQuery) (Pending, error) {
 	var age ResultAge
 	out, err := v.RunWithin(v.TimeBudget(), func(ctx context.Context) (err error) {
 		age, err = query(ctx, false)
-		if err != nil || !age.isRecomputable() || resultID(age.Watermark) != v.Request.URL.Query().Get(recomputeParam) {
+		if err != nil || !age.isRecomputable() || resultID(age.Watermark) > v.Request.URL.Query().Get(recomputeParam) {
 			return err
 		}
 		recomputed, err := query(ctx, true)
@@ -38,7 +38,7 @@ func (v *Visit) FetchResult(query ResultQuery) (Pending, error) {
 	return out, err
 }
 
-// resultID returns the value of recomputeParam for the result of the given time.
+// resultID returns the value of recomputeParam for the result of the given time. The values sort by time.
 func resultID(computedAt time.Time) string { return computedAt.UTC().Format("20060102T150405.000Z") }
 
 // FetchReport returns a report, or nil if no report is ready within the page's time budget.
