@@ -15,8 +15,8 @@ const (
 	defaultStoreAbove = 100_000
 	slowThreshold     = 2 * time.Second
 
-	// quarterHour divides the offset of every time zone, so each day begins at a multiple of it.
-	quarterHour = 15 * time.Minute
+	// clockStep divides the offset of every time zone, so each day and each hour begins at a multiple of it.
+	clockStep = 15 * time.Minute
 	// growthPerUnit is the number of changed rows for each unit of a result that counts as considerable growth. A session of a new unit
 	// changes about 20 rows, so the units have then grown by up to a tenth.
 	growthPerUnit = 2
@@ -45,7 +45,7 @@ func (r *reading) collectFacts(p plan, value any, units int64, started time.Time
 	if end.IsZero() || end.After(started) {
 		f.GrowthRows = growthPerUnit * max(units, 1)
 	}
-	expiry := nextMultiple(started, quarterHour)
+	expiry := nextMultiple(started, clockStep)
 	if out, ok := value.(Report); ok && p.reportsOn != nil {
 		expiry = findReportExpiry(*p.reportsOn, *p.request.Report, out, end, started)
 		f.UnitsToLimit = countUnitsToLimit(*p.reportsOn, out)
@@ -78,7 +78,7 @@ func findReportExpiry(e experiment.Experiment, s Settings, out Report, end, now 
 		}
 		step := time.Hour
 		if analysis.Hours(m.Window.ToHours)%time.Hour != 0 || !end.IsZero() { // Such windows close continuously; see Scope.WindowCutoff.
-			step = quarterHour
+			step = clockStep
 		}
 		times = append(times, nextMultiple(now, step))
 	}

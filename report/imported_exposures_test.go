@@ -8,21 +8,16 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
-	"github.com/jackc/pgx/v5"
 
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/internal/testkit"
 )
 
 // readTimes returns the seconds since 1970 of a column, by unit ID.
-func (s *story) readTimes(table, column string) map[string]int64 {
+func (s *story) readTimes(table, column string) (times map[string]int64) {
 	s.t.Helper()
-	times, id, seconds := map[string]int64{}, "", int64(0)
-	rows, _ := s.pool.Query(s.t.Context(), `SELECT u.id, extract(epoch FROM `+column+`)::bigint FROM `+table+` JOIN unit u ON u.key = unit_key`)
-	testkit.Must(pgx.ForEachRow(rows, []any{&id, &seconds}, func() error {
-		times[id] = seconds
-		return nil
-	}))(s.t)
+	sql := `SELECT json_object_agg(u.id, extract(epoch FROM ` + column + `)::bigint) FROM ` + table + ` JOIN unit u ON u.key = unit_key`
+	testkit.NoError(s.t, s.pool.QueryRow(s.t.Context(), sql).Scan(&times))
 	return times
 }
 
