@@ -103,7 +103,7 @@ func TestStoredResults_sayThatNewerDataExists(t *testing.T) {
 		}
 		for _, file := range []string{
 			"experiments/large?download=result.csv", "experiments/large?download=buyers.csv", "experiments/large/history?download=days.csv",
-			"figures/series.csv?experiment=large",
+			"figures/series.csv?experiment=large", "power?experiment=large&metric=buyers&lift=5&download=plans.csv",
 		} {
 			lines, err := csv.NewReader(s.get("/console/" + file).Body).ReadAll()
 			testkit.NoError(t, err)

@@ -15,8 +15,10 @@ const (
 	defaultStoreAbove = 100_000
 	slowThreshold     = 2 * time.Second
 
-	// clockStep divides the offset of every time zone, so each day and each hour begins at a multiple of it.
-	clockStep = 15 * time.Minute
+	// settlingTime is how long after the end of its events a result can change by time. An interim analysis becomes final an hour after its last data.
+	settlingTime = 2 * time.Hour
+	// windowInterval is the time between two refreshes of a monitored report whose windows close continuously.
+	windowInterval = 15 * time.Minute
 	// growthPerUnit is the number of changed rows for each unit of a result that counts as considerable growth. A session of a new unit
 	// changes about 20 rows, so the units have then grown by up to a tenth.
 	growthPerUnit = 2
@@ -45,49 +47,61 @@ func (r *reading) collectFacts(p plan, value any, units int64, started time.Time
 	if end.IsZero() || end.After(started) {
 		f.GrowthRows = growthPerUnit * max(units, 1)
 	}
-	expiry := nextMultiple(started, clockStep)
-	if out, ok := value.(Report); ok && p.reportsOn != nil {
-		expiry = findReportExpiry(*p.reportsOn, *p.request.Report, out, end, started)
-		f.UnitsToLimit = countUnitsToLimit(*p.reportsOn, out)
+	f.ValidFor = refresh.MaxValidity
+	out, isReport := value.(Report)
+	switch {
+	case !end.IsZero() && started.Sub(end) > settlingTime:
+	case isReport && p.reportsOn != nil:
+		var expiry time.Time
+		expiry, f.Drifts = findReportExpiry(*p.reportsOn, *p.request.Report, out, end, started)
+		f.ValidFor, f.UnitsToLimit = expiry.Sub(started), countUnitsToLimit(*p.reportsOn, out)
+	default: // The other results have days, windows and rates that end at the present time.
+		f.Drifts = true
 	}
-	f.ValidFor = min(expiry.Sub(started), refresh.MaxValidity)
 	return f
 }
 
-// findReportExpiry returns the first time after now at which the same data can give another report. end is the end of the report's
-// events, or zero.
-func findReportExpiry(e experiment.Experiment, s Settings, out Report, end, now time.Time) time.Time {
-	const settlingTime = 2 * time.Hour // An interim analysis becomes final an hour after its last data.
-	expiry := now.Add(refresh.MaxValidity)
-	if !end.IsZero() && now.Sub(end) > settlingTime {
-		return expiry
-	}
+// findReportExpiry returns the time after now at which the same data give a clearly different report, and whether the report changes gradually
+// before that time. end is the end of the report's events, or zero.
+func findReportExpiry(e experiment.Experiment, s Settings, out Report, end, now time.Time) (expiry time.Time, drifts bool) {
 	times := []time.Time{end, out.EnrollsFrom}
 	if e.End != nil {
 		times = append(times, *e.End)
 	}
-	if plan := out.Method.Plan; plan != nil && plan.Pending != nil {
-		times = append(times, plan.Pending.Until)
-	}
-	if s.Days > 0 || e.PlannedUnits > 0 {
-		times = append(times, nextMultiple(now, time.Hour))
-	}
-	for _, m := range analysis.MetricsOf(e) {
-		if m.Window == nil {
-			continue
+	if plan := out.Method.Plan; plan != nil {
+		if times = append(times, nextMultiple(now, time.Hour)); plan.Pending != nil {
+			times = append(times, plan.Pending.Until)
 		}
-		step := time.Hour
-		if analysis.Hours(m.Window.ToHours)%time.Hour != 0 || !end.IsZero() { // Such windows close continuously; see Scope.WindowCutoff.
-			step = clockStep
-		}
-		times = append(times, nextMultiple(now, step))
 	}
+	for _, window := range listWindows(e, s) {
+		switch { // Scope.WindowCutoff has the same cases.
+		case end.IsZero() && window%time.Hour == 0:
+			times = append(times, nextMultiple(now, time.Hour))
+		case end.IsZero() || end.After(now):
+			times, drifts = append(times, nextMultiple(now, windowInterval)), true
+		}
+	}
+	expiry = now.Add(refresh.MaxValidity)
 	for _, t := range times {
 		if t.After(now) && t.Before(expiry) {
 			expiry = t
 		}
 	}
-	return expiry
+	isSwitchedOff := slices.ContainsFunc(out.KillSwitches, func(p experiment.KillSwitchPeriod) bool { return p.To.IsZero() })
+	return expiry, drifts || isSwitchedOff // A warning has the duration of the kill switch.
+}
+
+// listWindows returns the periods after the exposure that a report waits for.
+func listWindows(e experiment.Experiment, s Settings) (windows []time.Duration) {
+	if s.Days > 0 {
+		windows = append(windows, 24*time.Hour)
+	}
+	for _, m := range analysis.MetricsOf(e) {
+		if m.Window != nil {
+			windows = append(windows, analysis.Hours(m.Window.ToHours))
+		}
+	}
+	return windows
 }
 
 func nextMultiple(t time.Time, step time.Duration) time.Time { return t.Truncate(step).Add(step) }

@@ -1,12 +1,14 @@
 package report_test
 
 import (
+	"slices"
 	"testing"
 	"time"
 
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/report"
+	"github.com/xpd-platform/xpd/report/content"
 )
 
 // newRunningStoredStory returns a running experiment whose report the monitors have requested, and nobody has viewed.
@@ -93,5 +95,24 @@ func TestStoredReport_isRefreshedByNeed(t *testing.T) {
 				t.Errorf("the report was not refreshed after %v", tt.due)
 			}
 		})
+	}
+}
+
+// Some results change with every second, so their watermark must stay at the time of the computation.
+func TestStoredResults_keepTheirWatermarkIfTimeChangesThem(t *testing.T) {
+	t.Parallel()
+	s := newRunningStoredStory(t, func(d *experiment.Definition) { d.Metrics[0].Window = &experiment.Window{ToHours: 24} })
+	ctx, tomorrow := t.Context(), s.now().Add(day)
+	readWatermarks := func() []time.Time {
+		return []time.Time{
+			testkit.Must(s.ReportWith(ctx, "button", report.Settings{DateRange: content.DateRange{To: tomorrow}}))(t).Watermark,
+			testkit.Must(s.ReportWith(ctx, "button", report.Settings{AsOf: &tomorrow}))(t).Watermark,
+			testkit.Must(s.History(ctx, "button", content.HistoryQuery{}))(t).GeneratedAt,
+		}
+	}
+	before := readWatermarks()
+	s.advanceClock(time.Minute)
+	if after := readWatermarks(); !slices.EqualFunc(before, after, time.Time.Equal) {
+		t.Errorf("the watermarks have moved from %v to %v", before, after)
 	}
 }

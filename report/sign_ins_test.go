@@ -138,3 +138,25 @@ func TestSignIns_ofATester(t *testing.T) {
 		t.Errorf("the report has %d units, want only the customer", got)
 	}
 }
+
+func TestImportAssignments_ofTesters(t *testing.T) {
+	t.Parallel()
+	s := newStory(t, nil)
+	s.runStore(t)
+	for _, id := range []string{"first", "second", "third"} {
+		testkit.NoError(t, s.ForceTreatment(t.Context(), "button", unit(id), "b"))
+	}
+	rows := func(ids ...string) experiment.AssignmentImport {
+		in := experiment.AssignmentImport{Experiment: "button", UnitType: "user", Exposed: true}
+		for _, id := range ids {
+			in.Rows = append(in.Rows, experiment.ImportedAssignment{Unit: unit(id), Treatment: "a"})
+		}
+		return in
+	}
+	s.mergeIdentities(t, "laptop", "second")
+	testkit.Must(s.ImportAssignments(t.Context(), rows("first", "laptop")))(t)
+	testkit.Must(s.LoadAssignments(t.Context(), experiment.ImportPart{Import: [16]byte{1}, No: 1, Last: true}, rows("third", "customer")))(t)
+	if got := s.readCurrentReport().Exposed(); got != 1 {
+		t.Errorf("the report has %d units, want only the customer", got)
+	}
+}

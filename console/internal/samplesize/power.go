@@ -94,9 +94,12 @@ func servePower(v *web.Visit) error {
 	slices.Sort(page.Keys)
 	if q := page.parseQuery(); len(page.problems) == 0 && page.typed.Has("lift") {
 		calculate := func(ctx context.Context) error {
+			began := v.Server.Now()
 			found, err := v.API.Reports().Power(ctx, q)
 			if err == nil {
 				page.Power = &found
+				v.NoteAge(web.ResultAge{Watermark: found.Watermark}, began)
+				v.Missing = slices.DeleteFunc(slices.Clone(found.Notes), func(note string) bool { return !strings.Contains(note, content.NewerDataNotice) })
 			}
 			return err
 		}

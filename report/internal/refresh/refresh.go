@@ -1,6 +1,6 @@
 // Package refresh decides when a stored result is computed again. It does no I/O, and reads no clock.
 //
-// A result whose inputs are unchanged is never due. Otherwise several needs can make the result due, each from a certain age of the
+// A result that neither new data nor time has changed is never due. Otherwise several needs can make the result due, each from a certain age of the
 // result and with a deadline. Due results are computed in the order of their deadlines. A deadline does not move away, so no result starves.
 package refresh
 
@@ -39,6 +39,8 @@ type Facts struct {
 	Changes int64 `json:"changes"` // the number of changed rows in the computation's snapshot, since the creation of the database
 	// ValidFor is the age from which time alone can change the result, for example by closing a window.
 	ValidFor time.Duration `json:"valid_for"`
+	// Drifts is set if time changes the result little by little. Such a result is never current, but only a viewer makes it due for that reason.
+	Drifts bool `json:"drifts,omitempty"`
 	// GrowthRows is the number of further changes that is large beside the result's data. It is 0 if the result's period has ended.
 	GrowthRows int64 `json:"growth_rows,omitempty"`
 
@@ -85,10 +87,11 @@ type need struct {
 // Decide returns whether a result is current or due.
 func Decide(s State) (d Decision) {
 	hasExpired := s.Age >= s.ValidFor
-	if s.NewChanges == 0 && !s.LacksImport && !hasExpired {
+	hasChanged := s.NewChanges != 0 || s.LacksImport || hasExpired
+	if !hasChanged && !s.Drifts {
 		return Decision{IsCurrent: true}
 	}
-	isWatched := s.SinceRequest < watchTime
+	isWatched := hasChanged && s.SinceRequest < watchTime
 	isGuarded := s.IsGuarded && isWatched
 	guardGrace := monitorGrace
 	if s.IsUrgent() {
@@ -102,7 +105,7 @@ func Decide(s State) (d Decision) {
 		{s.LacksImport && s.EarlyRefreshes < maxEarlyRefreshes, s.Age - s.SinceImport + settleTime, clientGrace},
 		{isWatched && hasExpired, rested(s.ValidFor), monitorGrace},
 		{isWatched && s.hasChanges(s.GrowthRows), max(s.ageAtChanges(s.GrowthRows), growthRest*s.MinInterval), routineGrace},
-		{true, rested(max(maxAge, s.SinceRequest/idleShare)), routineGrace},
+		{hasChanged, rested(max(maxAge, s.SinceRequest/idleShare)), routineGrace},
 	} {
 		slack := n.fromAge + n.grace - s.Age
 		if n.applies && s.Age >= n.fromAge && (!d.IsDue || slack < d.Slack) {

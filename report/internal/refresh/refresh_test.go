@@ -32,6 +32,8 @@ func TestDecide_dueAges(t *testing.T) {
 		"no new data, but a viewer":  {func(s *refresh.State) { s.NewChanges, s.SinceView, s.IsGuarded = 0, 0, true }, day},
 		"a window that closes":       {func(s *refresh.State) { s.NewChanges, s.ValidFor = 0, 7*time.Minute }, 7 * time.Minute},
 		"a window that nobody needs": {func(s *refresh.State) { s.ValidFor, s.SinceRequest = 7*time.Minute, 20*time.Hour }, 5 * time.Hour},
+		"drift":                      {func(s *refresh.State) { s.NewChanges, s.Drifts, s.IsGuarded = 0, true, true }, day},
+		"drift and a viewer":         {func(s *refresh.State) { s.NewChanges, s.Drifts, s.SinceView = 0, true, 0 }, 30 * time.Second},
 		"a viewer":                   {func(s *refresh.State) { s.SinceView = 0 }, 30 * time.Second},
 		"growth":                     {func(s *refresh.State) { s.NewChanges = int64(s.Age.Seconds()) * 5000 }, 1000 * time.Second},
 		"fast growth":                {func(s *refresh.State) { s.NewChanges = 1e9 }, 5 * time.Minute},

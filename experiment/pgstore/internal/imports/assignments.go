@@ -12,7 +12,6 @@ import (
 
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/experiment/pgstore/internal/tables"
-	"github.com/xpd-platform/xpd/internal/inputs"
 )
 
 // ImportAssignments stores the acceptable rows of a batch in one transaction.
@@ -126,7 +125,7 @@ func (im *assignmentImport) run(ctx context.Context, tx pgx.Tx) error {
 	if err := im.insert(ctx, tx, im.target.State.Live()); err != nil {
 		return err
 	}
-	return inputs.RecordAssignments(ctx, tx, *im.target.RunID)
+	return im.finish(ctx, tx)
 }
 
 const importTargetSQL = `

@@ -7,6 +7,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/inputs"
 )
 
 const insertConflictsSQL = `
@@ -30,6 +31,25 @@ func (im *assignmentImport) storeConflicts(ctx context.Context, tx pgx.Tx, confl
 		return fmt.Errorf("record conflicting assignments: %w", err)
 	}
 	return nil
+}
+
+// excludeTestersSQL excludes the testers of the experiment $2, and the IDs that are merged with them, from the reports of the run $1.
+const excludeTestersSQL = `
+INSERT INTO assignment_conflict (run_id, unit_key, imported_at)
+SELECT DISTINCT $1::integer, a.unit_key, $3::timestamptz
+FROM forced f
+CROSS JOIN LATERAL (SELECT f.unit_key UNION SELECT o.unit_key FROM alias m JOIN alias o ON o.person = m.person WHERE m.unit_key = f.unit_key) id
+CROSS JOIN LATERAL (SELECT unit_key FROM assignment WHERE unit_key = id.unit_key AND run_id = $1 LIMIT 1) a
+WHERE f.experiment_id = $2
+ORDER BY a.unit_key
+ON CONFLICT DO NOTHING`
+
+// finish excludes the testers among the stored units, and outdates the run's results.
+func (im *assignmentImport) finish(ctx context.Context, tx pgx.Tx) error {
+	if _, err := tx.Exec(ctx, excludeTestersSQL, *im.target.RunID, im.target.ID, im.now); err != nil {
+		return fmt.Errorf("exclude the imported testers: %w", err)
+	}
+	return inputs.RecordAssignments(ctx, tx, *im.target.RunID)
 }
 
 const (

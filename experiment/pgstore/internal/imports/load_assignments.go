@@ -10,7 +10,6 @@ import (
 
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/experiment/pgstore/internal/tables"
-	"github.com/xpd-platform/xpd/internal/inputs"
 )
 
 // LoadAssignments stores one part of a large import.
@@ -55,7 +54,7 @@ func (imp *Importer) loadAssignments(
 		if l.inserted > 0 && l.target.State.Live() {
 			imp.cachesStale.Store(true)
 		}
-		return l.result(), inputs.RecordAssignments(ctx, tx, *l.target.RunID)
+		return l.result(), l.finish(ctx, tx)
 	})
 	if errors.Is(err, errNeedsExclusiveLock) {
 		if result, err = imp.importInBatches(ctx, in); err == nil {
