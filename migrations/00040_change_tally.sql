@@ -3,7 +3,7 @@
 -- Package report/internal/refresh describes the facts from which the next refresh of a stored result follows.
 ALTER TABLE report_result
     ADD COLUMN facts     jsonb,
-    ADD COLUMN viewed_at timestamptz NOT NULL DEFAULT '-infinity'; -- the first request of a client since computed_at, if it is later
+    ADD COLUMN viewed_at timestamptz NOT NULL DEFAULT '-infinity'; -- a client's first request for the outdated result; ignored if it precedes computed_at
 
 -- The number of rows that change_log has ever listed, as of one snapshot. Requests do not write this table.
 CREATE TABLE change_tally (

@@ -92,7 +92,7 @@ func (r *Reporter) ReportWith(ctx context.Context, key string, s Settings) (Repo
 }
 
 // ReportIfReady is like Report, but waits only briefly for a large run, so that one experiment does not delay the checks of the others.
-// IsComputing recognizes the error for a report that is not ready. A call does not count as somebody looking at the report.
+// IsComputing recognizes the error for a report that is not ready. A call does not count as a view of the report.
 func (r *Reporter) ReportIfReady(ctx context.Context, key string) (Report, error) {
 	out, _, err := r.getReport(ctx, key, Settings{}, results.Wait{Timeout: slowThreshold + time.Second, OnlyNew: true, IsMonitor: true})
 	if !IsComputing(err) {

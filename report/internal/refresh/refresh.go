@@ -39,7 +39,7 @@ type Facts struct {
 	Changes int64 `json:"changes"` // the number of changed rows in the computation's snapshot, since the creation of the database
 	// ValidFor is the age from which time alone can change the result, for example by closing a window.
 	ValidFor time.Duration `json:"valid_for"`
-	// Drifts is set if time changes the result little by little. Such a result is never current, but only a viewer makes it due for that reason.
+	// Drifts is set if time changes the result continuously. Such a result is never current, but only a viewer makes it due for that reason.
 	Drifts bool `json:"drifts,omitempty"`
 	// GrowthRows is the number of further changes that is large beside the result's data. It is 0 if the result's period has ended.
 	GrowthRows int64 `json:"growth_rows,omitempty"`

@@ -115,7 +115,7 @@ type Wait struct {
 	Recompute bool
 	// OnlyNew does not wait for a computation that is already older than Timeout.
 	OnlyNew bool
-	// IsMonitor marks the periodic request of a guardrail or an alert, which does not count as somebody looking at the result.
+	// IsMonitor marks the periodic request of a guardrail or an alert, which does not count as a view of the result.
 	IsMonitor bool
 }
 
