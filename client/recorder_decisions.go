@@ -37,7 +37,15 @@ func (d Decisions) Take(u Unit, at time.Time, assigned []experiment.Given) error
 		b = append(append(b, `{"experiment":"`...), t.Experiment...)
 		b = append(append(b, `","treatment":"`...), t.Treatment...)
 		b = strconv.AppendInt(append(b, `","run":`...), int64(t.Run), 10)
-		b = append(strconv.AppendInt(append(b, `,"version":`...), t.Version, 10), '}')
+		b = strconv.AppendInt(append(b, `,"version":`...), t.Version, 10)
+		if t.Attributes != nil {
+			attributes, err := json.Marshal(t.Attributes)
+			if err != nil {
+				return fmt.Errorf("client: record the attributes of a local assignment: %w", err)
+			}
+			b = append(append(b, `,"attributes":`...), attributes...)
+		}
+		b = append(b, '}')
 	}
 	return d.r.enqueueJSON(&d.r.decisions, append(b, "]}"...))
 }

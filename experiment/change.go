@@ -74,7 +74,9 @@ func diffFields() []diffField {
 		{"planned_units", func(e *Experiment) any { return nilIfZero(e.PlannedUnits) }, methodChange},
 		{"follow_up_hours", func(e *Experiment) any { return e.FollowUpHours }, followUpChange},
 		{"expected_units", func(e *Experiment) any { return nilIfZero(e.ExpectedUnits) }, methodChange},
-		{"significance_level", func(e *Experiment) any { return e.Alpha() }, constantImpact(EffectNothing, "")}, // A run keeps the level of its start.
+		{"significance_level", func(e *Experiment) any { return e.Alpha() }, constantImpact(EffectNothing, "")},                    // A run keeps the level of its start.
+		{"skip_variance_reduction", func(e *Experiment) any { return e.SkipVarianceReduction }, constantImpact(EffectNothing, "")}, // as above
+		{"keep_attributes", func(e *Experiment) any { return e.KeepAttributes }, constantImpact(EffectNothing, "")},
 		{"aa", func(e *Experiment) any { return e.AA }, constantImpact(EffectNothing, "")},
 		{"factors", func(e *Experiment) any { return e.Factors }, constantImpact(EffectNothing, "")},
 		{"start", func(e *Experiment) any { return e.Start }, constantImpact(EffectNewUnits, "")},

@@ -93,12 +93,17 @@ type Definition struct {
 	// With planned_units: how long each interim analysis waits for the outcomes of its units, for goals without a window. The
 	// default is 24. Set it before the first unit is enrolled.
 	FollowUpHours *float64 `json:"follow_up_hours,omitempty" jsonschema:"minimum=0"`
-	// The number of units at which the sequential test is most sensitive. The default is 5,000. Set it before the first unit is
-	// enrolled.
+	// The number of units at which the sequential test is most sensitive. By default, xpd chooses the number from earlier traffic.
+	// Set it before the first unit is enrolled.
 	ExpectedUnits int64 `json:"expected_units,omitempty" jsonschema:"minimum=0"`
 	// The false positive rate that the tests allow, such as 0.1 for 90 % confidence intervals. The default is 0.05. It cannot be
 	// changed during a run.
 	SignificanceLevel float64 `json:"significance_level,omitempty" jsonschema:"minimum=0.001,maximum=0.2"`
+	// Do not adjust effects for the units' behavior before their exposure. It cannot be changed during a run.
+	SkipVarianceReduction bool `json:"skip_variance_reduction,omitempty"`
+
+	// The targeting attributes to store with each new assignment, for breakdowns.
+	KeepAttributes []string `json:"keep_attributes,omitempty" jsonschema:"maxItems=8"`
 }
 
 // DefaultFollowUp is the follow-up period of a group sequential test that does not set FollowUpHours.
@@ -138,7 +143,9 @@ func (d Definition) Validate() error {
 	if err := validateTreatments(d.Treatments); err != nil {
 		return err
 	}
-	for _, validate := range []func() error{d.validateTags, d.validateFactors, d.validateRamp, d.validateRequires, d.validateAA, d.validateBucketing, d.validateSize} {
+	for _, validate := range []func() error{
+		d.validateTags, d.validateFactors, d.validateRamp, d.validateRequires, d.validateAA, d.validateBucketing, d.validateSize, d.validateKeepAttributes,
+	} {
 		if err := validate(); err != nil {
 			return err
 		}

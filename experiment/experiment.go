@@ -40,6 +40,8 @@ type Run struct {
 	StartedAt time.Time `json:"started_at"`
 	StoppedAt time.Time `json:"stopped_at,omitzero"` // zero until the run stops
 
+	Method RunMethod `json:"method,omitzero"` // Absent for a run that release 0.5 or an earlier release started.
+
 	Superseded bool `json:"-"` // a later run exists; see EarlierRuns
 }
 
@@ -88,7 +90,7 @@ func (e *Experiment) MoveTo(to State, now time.Time) error {
 
 // Revise returns the next version of e, defined by d. Treatments keep the number that their key had.
 //
-// The significance level cannot change during a run.
+// The significance level and the variance reduction cannot change during a run.
 // The key and the layer can never change, because the slots of another layer contain other units. After an experiment
 // has run, treatments cannot be removed and the control cannot change: assignments refer to the treatments, and a
 // report compares with one control. A treatment can be added, or get weight 0. Weights, slots and the schedule
@@ -110,6 +112,10 @@ func (e *Experiment) Revise(d Definition, now time.Time) (Experiment, error) {
 	if e.State.Live() && d.Alpha() != e.Alpha() {
 		return Experiment{}, invalid("significance_level", "is %g and cannot be changed during a run, because a level that is chosen after seeing results "+
 			"does not limit false positives: stop the experiment, change the level and start a new run", e.Alpha())
+	}
+	if e.State.Live() && d.SkipVarianceReduction != e.SkipVarianceReduction {
+		return Experiment{}, invalid("skip_variance_reduction", "cannot be changed during a run, because a method that is chosen after seeing results "+
+			"does not limit false positives: stop the experiment, change the setting and start a new run")
 	}
 	d.Treatments = slices.Clone(d.Treatments)
 	if e.Run == nil {

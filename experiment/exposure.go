@@ -80,4 +80,6 @@ type PastAssignment struct {
 	AssignedAt time.Time
 	ExposedAt  *time.Time // nil until an exposure is recorded
 	Unit       Unit       // the ID for which the assignment was made
+
+	Attributes *KeptAttributes // nil if the experiment kept no attribute
 }

@@ -141,6 +141,8 @@ type Given struct {
 	Run        int    `json:"run"`
 	Treatment  string `json:"treatment"`
 	Version    int64  `json:"version"`
+
+	Attributes *KeptAttributes `json:"attributes,omitempty"` // The request's values of the experiment's keep_attributes.
 }
 
 // Written counts the results of storing the treatments that an SDK process assigned.

@@ -230,7 +230,7 @@ func (a *localEvaluation) enroll(e *entry, t *Treatment) {
 	if a.enrolled.Given == nil {
 		a.enrolled = Enrolled{make([]Given, 0, a.capacity), make([]Memo, 0, a.capacity)}
 	}
-	a.enrolled.Given = append(a.enrolled.Given, Given{e.Key, e.Run.No, t.Key, e.Version})
+	a.enrolled.Given = append(a.enrolled.Given, Given{e.Key, e.Run.No, t.Key, e.Version, e.keep(a.question.Attributes)})
 	a.enrolled.Memos = append(a.enrolled.Memos, Memo{experiment: e.ID, run: e.Run.ID, treatment: t.No, Trust: TrustDrawn}) // Reason 0 is ReasonAssigned.
 }
 

@@ -60,6 +60,15 @@ type Metric struct {
 	// For the kind quantile. Must be above 0 and below 1.
 	Quantile     float64 `json:"quantile,omitempty" jsonschema:"minimum=0,maximum=1"`
 	SkipUnsigned bool    `json:"skip_unsigned,omitempty"` // Exclude events that browsers sent without a signed user token.
+
+	// Count only events whose properties match this rule, such as price > 50 && category in ["shoes", "bags"].
+	Filter string `json:"filter,omitempty" jsonschema:"maxLength=4096"`
+	// For a ratio: the rule for the events of the denominator, instead of where and filter. The rule true selects all events.
+	PerFilter string `json:"per_filter,omitempty" jsonschema:"maxLength=4096"`
+	// For a funnel: the rule for each of the steps, in the same order. An empty rule selects all events.
+	StepFilters *Steps `json:"step_filters,omitempty" jsonschema:"maxItems=10"`
+	// For the kinds mean and quantile: the numeric property to use instead of the value. For the kind distinct: the property to count.
+	Property string `json:"property,omitempty" jsonschema:"maxLength=64"`
 }
 
 // OnHarm is the action that xpd takes when a guardrail shows harm. By default, an experiment is paused if it has a
@@ -142,6 +151,7 @@ func (m Metric) validate(field string) error {
 	}
 	for _, validate := range []func(field string) error{
 		m.validateKind, m.validateRole, m.validateCap, m.validateWhere, m.validatePer, m.validateSteps, m.validateWindow, m.validateBaseline,
+		m.validateFilters, m.validateProperty,
 	} {
 		if err := validate(field); err != nil {
 			return err

@@ -13,6 +13,19 @@ const (
 	MetricRetention  MetricKind = "retention"  // whether the unit has a matching event in a later window
 	MetricFunnel     MetricKind = "funnel"     // whether the unit completed all steps in order
 	MetricQuantile   MetricKind = "quantile"   // a quantile of the values of the matching events, pooled over all units
+
+	MetricOrderQuantile MetricKind = "order_quantile" // a quantile of the totals of the matching orders, pooled over all units
+	MetricDistinct      MetricKind = "distinct"       // the number of distinct values of a property in the matching events
+	MetricActiveDays    MetricKind = "active_days"    // the number of days in UTC with a matching event
+)
+
+// Distinction says what a metric counts only once for each unit.
+type Distinction int
+
+// The things that a metric can count once. The zero value means that all events count.
+const (
+	DistinctProperty Distinction = iota + 1 // each value of the metric's property
+	DistinctDay                             // each day in UTC
 )
 
 // MetricTraits holds everything that is specific to a kind of metric. Definitions, reports and the console use the
@@ -30,6 +43,8 @@ type MetricTraits struct {
 	Money       bool // purchases only, in minor units; each currency is summed separately
 	NeedsValue  bool // an event without a value adds nothing and is reported as excluded
 
+	Distinct Distinction // If set, Adds may use the column is_new, which is true for a unit's first event with its value or day.
+
 	// Adds is the PostgreSQL expression, of the type numeric, for the amount that a matching event adds to its unit's value, or for the
 	// event's value in a quantile. It may use the column value and, if Money is set, the purchase columns.
 	Adds string
@@ -38,7 +53,7 @@ type MetricTraits struct {
 	AddsOrder string
 
 	Choice  string // the label of the kind in a form
-	Caption string // the caption in the console, with the placeholders {units}, {event}, {events}, {per} and {where}
+	Caption string // the caption in the console, with the placeholders {units}, {event}, {events}, {per}, {where}, {Value} and {values}
 	Heading string // the heading of the value column in a text report
 	What    string // the measured quantity in a text report; the currency may follow
 	From    string // the text between What and the event type
@@ -64,7 +79,7 @@ func MetricKinds() []MetricTraits {
 		Heading: "mean", What: "discounts per unit", From: ", from events ",
 	}, {
 		Kind: MetricMean, Additive: true, NeedsValue: true, Adds: "value::text::numeric",
-		Choice: "sum of event values", Caption: "Value of {events}{where} per {per}",
+		Choice: "sum of event values or of a property", Caption: "{Value} of {events}{where} per {per}",
 		Heading: "mean", What: "mean per unit of the values", From: " of events ",
 	}, {
 		Kind: MetricRetention, Share: true, LaterWindow: true, Adds: "0::numeric",
@@ -76,8 +91,20 @@ func MetricKinds() []MetricTraits {
 		Heading: "rate", What: "share of units that completed all steps", From: " up to ",
 	}, {
 		Kind: MetricQuantile, Quantile: true, NeedsValue: true, Adds: "value::text::numeric",
-		Choice: "quantile of event values", Caption: "Quantile of the values of {events}{where}",
+		Choice: "quantile of event values", Caption: "Quantile of the {values} of {events}{where}",
 		Heading: "value", What: "quantile of the values", From: " of events ",
+	}, {
+		Kind: MetricOrderQuantile, Quantile: true, Money: true, Adds: "items_total::numeric - coalesce(discounts, 0)",
+		Choice: "quantile of order totals", Caption: "Quantile of the totals of orders{where}",
+		Heading: "value", What: "quantile of the order totals", From: ", from events ",
+	}, {
+		Kind: MetricDistinct, Additive: true, Distinct: DistinctProperty, Adds: "is_new::int::numeric",
+		Choice: "distinct values of a property", Caption: "Distinct {values} of {events}{where} per {per}",
+		Heading: "mean", What: "number per unit of the distinct values", From: " of events ",
+	}, {
+		Kind: MetricActiveDays, Additive: true, Distinct: DistinctDay, Adds: "is_new::int::numeric",
+		Choice: "active days", Caption: "Days with a {event}{where} per {per}",
+		Heading: "mean", What: "number per unit of the days in UTC", From: " with an event ",
 	}}
 }
 

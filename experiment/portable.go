@@ -83,6 +83,8 @@ type PortableExperiment struct {
 	MaxUnits    int64               `json:"max_units,omitempty"`
 	Bucketing   *Bucketing          `json:"bucketing,omitempty"`
 	Hold        *RevertHold         `json:"hold,omitempty"`
+
+	KeepAttributes []string `json:"keep_attributes,omitempty"` // The attributes to send with each assignment.
 }
 
 // PortableRun is a run in the form that an SDK needs for local evaluation.
@@ -132,6 +134,7 @@ func portableExperiment(e Experiment) PortableExperiment {
 	p := PortableExperiment{
 		ID: e.ID, Key: e.Key, Layer: e.Layer, Version: e.Version, State: e.State, SwitchedOff: e.SwitchedOff, Outcome: e.Outcome, Slots: e.Slots,
 		Start: e.Start, End: e.End, Ramp: e.Ramp, Eligible: e.Eligible, Requires: e.Requires, MaxUnits: e.MaxUnits, Bucketing: e.Bucketing, Hold: e.Hold,
+		KeepAttributes: e.KeepAttributes,
 		Treatments: mapSlice(e.Treatments, func(t Treatment) PortableTreatment {
 			return PortableTreatment{t.No, t.Key, t.Control, t.Weight, t.Emptied, t.Values}
 		}),
@@ -186,7 +189,7 @@ func (c CachedDefinitions) Snapshot(compile func(text string) (Rule, error)) (*S
 
 func (p PortableExperiment) experiment() Experiment {
 	e := Experiment{ID: p.ID, State: p.State, SwitchedOff: p.SwitchedOff, Outcome: p.Outcome, Hold: p.Hold, Version: p.Version, Definition: Definition{
-		Key: p.Key, Layer: p.Layer, Slots: p.Slots,
+		Key: p.Key, Layer: p.Layer, Slots: p.Slots, KeepAttributes: p.KeepAttributes,
 		Start: p.Start, End: p.End, Ramp: p.Ramp, Eligible: p.Eligible, Requires: p.Requires, MaxUnits: p.MaxUnits, Bucketing: p.Bucketing,
 		Treatments: mapSlice(p.Treatments, func(t PortableTreatment) Treatment {
 			return Treatment{No: t.No, Key: t.Key, Control: t.Control, Weight: t.Weight, Emptied: t.Emptied, Values: t.Values}

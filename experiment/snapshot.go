@@ -55,6 +55,8 @@ type Snapshot struct {
 	storedNames []string         // the attributes whose values only the database has
 
 	portableLists []int32 // see ListsFor
+
+	keepingAttributes map[int32]*Experiment // by run ID, the experiments that have KeepAttributes
 }
 
 // entry is an experiment together with the indexes that Decide uses.
@@ -119,6 +121,8 @@ func (d Definitions) Snapshot() (*Snapshot, error) {
 		byRun:       map[int32]*entry{},
 		runsInUse:   []int32{},
 		storedNames: d.StoredNames,
+
+		keepingAttributes: indexKeepingAttributes(d.Experiments),
 	}
 	if err := s.addDomains(d.Domains); err != nil {
 		return nil, err

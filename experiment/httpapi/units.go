@@ -150,7 +150,7 @@ func encodeHistory(raw wire.Unit, h experiment.History) wire.History {
 	for i, a := range h.Assignments {
 		resp.Assignments[i] = wire.Assignment{
 			Experiment: a.Experiment, Treatment: a.Treatment, Run: a.Run, Version: a.Version,
-			AssignedAt: a.AssignedAt.UTC(), Unit: named(a.Unit),
+			AssignedAt: a.AssignedAt.UTC(), Unit: named(a.Unit), Attributes: a.Attributes,
 		}
 		if a.ExposedAt != nil {
 			resp.Assignments[i].ExposedAt = utcOrNil(*a.ExposedAt)

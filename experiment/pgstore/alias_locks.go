@@ -25,10 +25,10 @@ WHERE u.changed <> coalesce((SELECT p.changed FROM alias p WHERE p.unit_key = u.
 
 	// insertIfUnchangedSQL is insertAssignmentsSQL without the units that changedIdentitiesSQL returns.
 	insertIfUnchangedSQL = `
-INSERT INTO assignment (unit_key, run_id, treatment, version, assigned_at)
-SELECT unit_key, run_id, treatment, version, assigned_at
-FROM unnest($1::uuid[], $2::int4[], $3::int2[], $4::int8[], $5::timestamptz[], $6::int8[])
-	AS a (unit_key, run_id, treatment, version, assigned_at, changed)
+INSERT INTO assignment (unit_key, run_id, treatment, version, assigned_at, attributes)
+SELECT unit_key, run_id, treatment, version, assigned_at, nullif(attributes, '')::jsonb
+FROM unnest($1::uuid[], $2::int4[], $3::int2[], $4::int8[], $5::timestamptz[], $6::text[], $7::int8[])
+	AS a (unit_key, run_id, treatment, version, assigned_at, attributes, changed)
 WHERE a.changed = coalesce((SELECT p.changed FROM alias p WHERE p.unit_key = a.unit_key), 0)
 ON CONFLICT DO NOTHING
 RETURNING unit_key, run_id`
@@ -46,7 +46,7 @@ func lockStripes(keys [][16]byte) []int32 {
 
 // queueAliasCheck queues statements that block merges of the identities until the transaction ends. The statements record
 // in merged the identities that have changed since their assignments were computed.
-func (e enrollBatch) queueAliasCheck(b *pgx.Batch, keys [][16]byte, merged map[experiment.UnitKey]bool) {
+func (e *enrollBatch) queueAliasCheck(b *pgx.Batch, keys [][16]byte, merged map[experiment.UnitKey]bool) {
 	b.Queue(shareIdentitiesSQL, lockStripes(keys))
 	b.Queue(changedIdentitiesSQL, keys, e.aliasVersionsOf(keys)).Query(func(r pgx.Rows) error {
 		var key [16]byte
@@ -58,7 +58,7 @@ func (e enrollBatch) queueAliasCheck(b *pgx.Batch, keys [][16]byte, merged map[e
 	})
 }
 
-func (e enrollBatch) aliasVersionsOf(keys [][16]byte) []int64 {
+func (e *enrollBatch) aliasVersionsOf(keys [][16]byte) []int64 {
 	out := make([]int64, len(keys))
 	for i, k := range keys {
 		out[i] = e.aliasVersions[k]

@@ -15,7 +15,7 @@ import (
 
 // The SQL comment in listenSQL advertises this node's features to other nodes, through pg_stat_activity. A "form" is a
 // version of the format in which definitions are stored; see recordForm. A node without such a comment reads forms 1 and 2.
-const listenSQL = `LISTEN xpd_definitions /* format 5 */`
+const listenSQL = `LISTEN xpd_definitions /* format 6 */`
 
 const olderNodesSQL = `
 SELECT DISTINCT coalesce(host(client_addr), 'this host')
@@ -31,7 +31,13 @@ const (
 
 	listenWithoutAudiences = `LISTEN xpd_definitions /* form 8, leases */`            // cannot ship to the tested audience
 	listenOfFormat4        = `LISTEN xpd_definitions /* form 9, leases, audiences */` // release 0.4
+	listenOfFormat5        = `LISTEN xpd_definitions /* format 5 */`                  // release 0.5
 )
+
+// listensBeforeFormat6 returns the LISTEN statements of release 0.5 and of all earlier releases.
+func listensBeforeFormat6() []string {
+	return []string{listenOfForm2, listenOfForm3, listenOfForm8, listenWithoutAudiences, listenOfFormat4, listenOfFormat5}
+}
 
 // requireFormat5 returns an *experiment.InvalidError for field while a node runs release 0.4 or an earlier release. feature
 // names the unsupported feature in the error message.
@@ -118,8 +124,14 @@ func (s *Store) NodesWithoutPartitions(ctx context.Context) (hosts []string, err
 	return hosts, nil
 }
 
-// checkEligible returns an *experiment.InvalidError if d.Eligible, the targeting rule, is invalid, or is new and exceeds the limits.
-func checkEligible(ctx context.Context, s *Store, d experiment.Definition) error {
+// checkRules returns an *experiment.InvalidError if a metric's filter is invalid, or if d.Eligible, the targeting rule, is invalid, or is
+// new and exceeds the limits.
+func checkRules(ctx context.Context, s *Store, d experiment.Definition) error {
+	for i, m := range d.Metrics {
+		if err := s.compiler.checkFilters(fmt.Sprintf("metrics[%d].", i), m); err != nil {
+			return err
+		}
+	}
 	return s.compiler.check("eligible", d.Eligible, func() (string, error) {
 		stored, err := s.Experiment(ctx, d.Key)
 		return stored.Eligible, err

@@ -7,6 +7,7 @@ import (
 	lru "github.com/hashicorp/golang-lru/v2"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/eventfilter"
 )
 
 // extraRuleCapacity is the cache capacity for rules that are in no definition, such as the rules of dry runs and
@@ -66,6 +67,21 @@ func (c compiler) check(field, text string, readStored func() (string, error)) e
 	}
 	if ruleErr != nil {
 		return &experiment.InvalidError{Field: field, Reason: ruleErr.Error()}
+	}
+	return nil
+}
+
+// checkFilters returns an *experiment.InvalidError if a filter of m is invalid. prefix precedes the name of the field.
+func (c compiler) checkFilters(prefix string, m experiment.Metric) error {
+	for _, f := range m.Filters() {
+		if c.compile != nil { // The compiler of targeting rules explains mistakes in the syntax best.
+			if err := c.check(prefix+f.Field, f.Rule, func() (string, error) { return "", nil }); err != nil {
+				return err
+			}
+		}
+		if _, err := eventfilter.Parse(f.Rule); err != nil {
+			return &experiment.InvalidError{Field: prefix + f.Field, Reason: err.Error()}
+		}
 	}
 	return nil
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgtype/zeronull"
 
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/experiment/internal/impact"
@@ -28,7 +29,7 @@ SELECT e.id, e.key, l.key AS layer, e.state, e.version, v.definition, e.created_
 		ORDER BY (f.definition ->> 'form')::int DESC, f.version DESC
 		LIMIT 1
 	) END AS fuller,
-	r.id AS run_id, r.no AS run_no, r.salt AS run_salt, r.started_at AS run_started,
+	r.id AS run_id, r.no AS run_no, r.salt AS run_salt, r.started_at AS run_started, ` + runMethodSQL + `,
 	(
 		SELECT min(s.at)
 		FROM experiment_version s
@@ -99,7 +100,7 @@ func (s *Store) Experiment(ctx context.Context, key string) (experiment.Experime
 // an *experiment.InvalidError, also for a layer that does not exist, an
 // *experiment.SlotsError, or experiment.ErrExists if the key is taken.
 func (s *Store) CreateExperiment(ctx context.Context, d experiment.Definition) (experiment.Experiment, error) {
-	if err := checkEligible(ctx, s, d); err != nil {
+	if err := checkRules(ctx, s, d); err != nil {
 		return experiment.Experiment{}, fmt.Errorf("create experiment %q: %w", d.Key, err)
 	}
 	return s.changeExperiment(ctx, "create", impactstore.Request{Key: d.Key, Definition: &d}, func(ctx context.Context, tx pgx.Tx) (experiment.Experiment, error) {
@@ -130,7 +131,7 @@ func (s *Store) CreateExperiment(ctx context.Context, d experiment.Definition) (
 // that check. It returns the errors of experiment.Experiment.Revise, an *experiment.SlotsError, an
 // *experiment.BiasError, experiment.ErrNotFound or experiment.ErrConflict.
 func (s *Store) ReviseExperiment(ctx context.Context, d experiment.Definition, version int64) (experiment.Experiment, error) {
-	if err := checkEligible(ctx, s, d); err != nil {
+	if err := checkRules(ctx, s, d); err != nil {
 		return experiment.Experiment{}, fmt.Errorf("update experiment %q: %w", d.Key, err)
 	}
 	ctx, err := checkBias(ctx, s, d, version)
@@ -162,7 +163,7 @@ func (s *Store) MoveExperiment(ctx context.Context, key string, to experiment.St
 // returns the errors of experiment.Experiment.Take, which applies the action, and an *experiment.SlotsError if a new run needs
 // slots that another experiment now owns.
 func (s *Store) StepExperiment(ctx context.Context, key string, step experiment.Step, version int64) (experiment.Experiment, error) {
-	salt := newSalt()
+	salt, recentUnits := newSalt(), s.countRecentUnits(ctx, key, step)
 	request := impactstore.Request{Key: key, Step: (*impactstore.Step)(&step)}
 	return s.changeExperiment(ctx, "change the state of", request, func(ctx context.Context, tx pgx.Tx) (experiment.Experiment, error) {
 		e, err := readExperimentAtVersion(ctx, tx, key, version)
@@ -184,6 +185,9 @@ func (s *Store) StepExperiment(ctx context.Context, key string, step experiment.
 			return e, err
 		}
 		next.Definition, next.Run.Salt = next.WithNewest(shared), salt
+		if next.Run.Method, err = chooseRunMethod(ctx, tx, next, recentUnits); err != nil {
+			return e, err
+		}
 		next.Run.ID, err = insertRun(ctx, tx, next)
 		return next, err
 	})
@@ -278,13 +282,15 @@ func insertExperiment(ctx context.Context, tx pgx.Tx, e experiment.Experiment, l
 }
 
 const insertRunSQL = `
-INSERT INTO run (experiment_id, no, salt, started_at)
-VALUES (@experiment_id, @no, @salt, @started_at)
+INSERT INTO run (experiment_id, no, salt, started_at, is_adjusted, history_since, tuned_units)
+VALUES (@experiment_id, @no, @salt, @started_at, @is_adjusted, @history_since, @tuned_units)
 RETURNING id`
 
 func insertRun(ctx context.Context, tx pgx.Tx, e experiment.Experiment) (id int32, err error) {
+	method := e.Run.Method
 	err = tx.QueryRow(ctx, insertRunSQL, pgx.NamedArgs{
 		"experiment_id": e.ID, "no": e.Run.No, "salt": e.Run.Salt, "started_at": e.Run.StartedAt,
+		"is_adjusted": method.IsAdjusted, "history_since": zeronull.Timestamptz(method.HistorySince), "tuned_units": method.TunedUnits,
 	}).Scan(&id)
 	return id, err
 }
@@ -322,6 +328,9 @@ func writeVersion(ctx context.Context, tx pgx.Tx, e experiment.Experiment, chang
 		}
 	}
 	if err := requireSignificanceSupport(ctx, tx, e); err != nil {
+		return err
+	}
+	if err := requireAnalysisSupport(ctx, tx, e); err != nil {
 		return err
 	}
 	definition, err := json.Marshal(record)

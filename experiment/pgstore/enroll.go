@@ -17,8 +17,9 @@ import (
 type enrollRequest struct {
 	unit           experiment.Unit
 	key            experiment.UnitKey
-	version        int64
 	newAssignments []experiment.Assignment // the assignments to store
+	attributes     map[string]any          // of the request; each experiment keeps some of them with its assignment
+	snap           *experiment.Snapshot
 	aliasVersion   aliasVersion
 }
 
@@ -27,9 +28,9 @@ type enrollRequest struct {
 type aliasVersion *int64
 
 // newEnrollRequest returns the request to store newAssignments under key. p is the unit's merged identity, or nil without aliases.
-func newEnrollRequest(u experiment.Unit, key experiment.UnitKey, snap *experiment.Snapshot, p *identity, newAssignments []experiment.Assignment) enrollRequest {
-	e := enrollRequest{unit: u, key: key, version: snap.Version(), newAssignments: newAssignments}
-	if snap.Aliased() {
+func (d decideAttempt) newEnrollRequest(u experiment.Unit, key experiment.UnitKey, p *identity, newAssignments []experiment.Assignment) enrollRequest {
+	e := enrollRequest{unit: u, key: key, snap: d.snap, newAssignments: newAssignments, attributes: d.q.Attributes}
+	if d.snap.Aliased() {
 		e.aliasVersion = new(int64)
 		if p != nil {
 			e.aliasVersion = &p.aliasVersion
@@ -56,10 +57,10 @@ func compareRowKeys(a, b rowKey) int {
 }
 
 const insertAssignmentsSQL = `
-INSERT INTO assignment (unit_key, run_id, treatment, version, assigned_at)
-SELECT unit_key, run_id, treatment, version, assigned_at
-FROM unnest($1::uuid[], $2::int4[], $3::int2[], $4::int8[], $5::timestamptz[])
-	AS a (unit_key, run_id, treatment, version, assigned_at)
+INSERT INTO assignment (unit_key, run_id, treatment, version, assigned_at, attributes)
+SELECT unit_key, run_id, treatment, version, assigned_at, nullif(attributes, '')::jsonb
+FROM unnest($1::uuid[], $2::int4[], $3::int2[], $4::int8[], $5::timestamptz[], $6::text[])
+	AS a (unit_key, run_id, treatment, version, assigned_at, attributes)
 ON CONFLICT DO NOTHING
 RETURNING unit_key, run_id`
 
@@ -75,7 +76,7 @@ WHERE unit_key = ANY ($1::uuid[])`
 func (s *Store) flushEnrollments(ctx context.Context, requests []enrollRequest) ([]enrollResult, error) {
 	var newest int64
 	for _, e := range requests {
-		newest = max(newest, e.version)
+		newest = max(newest, e.snap.Version())
 	}
 	batch := newEnrollBatch(requests, newest)
 	written, err := batch.store(ctx, s.db)
@@ -86,7 +87,7 @@ func (s *Store) flushEnrollments(ctx context.Context, requests []enrollRequest) 
 	results := make([]enrollResult, len(requests))
 	for i, e := range requests {
 		switch {
-		case written.stale || e.version != batch.version:
+		case written.stale || e.snap.Version() != batch.version:
 			results[i].stale = true
 			continue
 		case e.aliasVersion != nil && (written.merged[e.key] || *e.aliasVersion != batch.aliasVersions[e.key]):
@@ -105,6 +106,7 @@ type enrollBatch struct {
 	version       int64 // the version of the definitions under which the rows were computed
 	units         map[experiment.UnitKey]experiment.Unit
 	pending       map[rowKey]experiment.Assignment // the rows to insert
+	attributes    map[rowKey]string                // the kept attributes of the pending rows, in JSON; nil if no row has any
 	aliasVersions map[experiment.UnitKey]int64     // the aliasVersion of each unit; empty while no aliases exist
 
 	// afterInsert, if set, queues further statements of the transaction. It may add existing rows to stored, which saves reading them.
@@ -118,7 +120,7 @@ func newEnrollBatch(requests []enrollRequest, version int64) enrollBatch {
 		aliasVersions: map[experiment.UnitKey]int64{},
 	}
 	for _, e := range requests {
-		if e.version != version {
+		if e.snap.Version() != version {
 			continue
 		}
 		batch.units[e.key] = e.unit
@@ -128,11 +130,32 @@ func newEnrollBatch(requests []enrollRequest, version int64) enrollBatch {
 		for _, a := range e.newAssignments {
 			k := rowKey{e.key, a.RunID}
 			if _, ok := batch.pending[k]; !ok {
-				batch.pending[k] = a
+				batch.add(k, a, e.snap.EncodeKeptAttributes(a.RunID, e.attributes))
 			}
 		}
 	}
 	return batch
+}
+
+// add adds a row to insert. attributes is the result of Snapshot.EncodeKeptAttributes.
+func (e *enrollBatch) add(k rowKey, a experiment.Assignment, attributes string) {
+	if e.pending[k] = a; attributes == "" {
+		return
+	}
+	if e.attributes == nil {
+		e.attributes = map[rowKey]string{}
+	}
+	e.attributes[k] = attributes
+}
+
+// listAttributes returns the kept attributes in the order of rows. The result is nil if no row has any, which unnest pads with nulls.
+func (e *enrollBatch) listAttributes(rows assignmentColumns) (column []string) {
+	if e.attributes != nil {
+		for i, unit := range rows.units {
+			column = append(column, e.attributes[rowKey{unit, rows.runs[i]}])
+		}
+	}
+	return column
 }
 
 // enrollBatchResult describes the stored rows after an enrollBatch has been written.
@@ -146,11 +169,11 @@ type enrollBatchResult struct {
 
 // store inserts the batch in one transaction and one round trip, and returns the stored rows. It needs a second round
 // trip only to read rows that already existed.
-func (e enrollBatch) store(ctx context.Context, db DB) (written enrollBatchResult, err error) {
+func (e *enrollBatch) store(ctx context.Context, db DB) (written enrollBatchResult, err error) {
 	units, rows := tables.NewUnits(e.units), newAssignmentColumns(e.pending)
 	err = db.Do(ctx, func(ctx context.Context, c *pgx.Conn) error {
 		written = enrollBatchResult{stored: make(map[rowKey]experiment.Assignment, len(e.pending))}
-		insert, args := insertAssignmentsSQL, []any{rows.units, rows.runs, rows.treatments, rows.versions, rows.times}
+		insert, args := insertAssignmentsSQL, []any{rows.units, rows.runs, rows.treatments, rows.versions, rows.times, e.listAttributes(rows)}
 		// The statements of a batch form one transaction, which commits at the end of the batch.
 		var b pgx.Batch
 		b.Queue(tables.GenericPlanSQL)

@@ -21,7 +21,7 @@ const maxFullHistory = 100_000
 
 // assignmentsOfSQL lists all assignments of one unit, newest first, including those of experiments that ended long ago.
 const assignmentsOfSQL = `
-SELECT x.key, t.key, r.no, a.version, a.assigned_at, e.exposed_at
+SELECT x.key, t.key, r.no, a.version, a.assigned_at, e.exposed_at, a.attributes
 FROM assignment a
 JOIN run r ON r.id = a.run_id
 JOIN experiment x ON x.id = r.experiment_id
@@ -123,7 +123,7 @@ func queueHistory(b *pgx.Batch, u experiment.Unit, maxEvents int, h *experiment.
 func scanAssignment(r pgx.CollectableRow, u experiment.Unit) (experiment.PastAssignment, error) {
 	p := experiment.PastAssignment{Unit: u}
 	var exposedAt *time.Time
-	err := r.Scan(&p.Experiment, &p.Treatment, &p.Run, &p.Version, &p.AssignedAt, &exposedAt)
+	err := r.Scan(&p.Experiment, &p.Treatment, &p.Run, &p.Version, &p.AssignedAt, &exposedAt, &p.Attributes)
 	p.AssignedAt = p.AssignedAt.UTC()
 	if exposedAt != nil {
 		utc := exposedAt.UTC()

@@ -12,7 +12,7 @@ import (
 // recordForm is the version of the record format ("form"). Increment it whenever definitionRecord gains a field. During
 // a rolling upgrade, older nodes write definitions without the fields that they do not know, and the method inherit
 // restores those fields.
-const recordForm = 11
+const recordForm = 12
 
 // definitionRecord is the stored JSON form of a definition. It is separate from the types of package experiment, so
 // that a rename there cannot change stored data.
@@ -58,6 +58,9 @@ type definitionRecord struct {
 
 	// Hold exists from form 11 on. It is not inherited, because no flag has a position for a hold while an older node runs.
 	Hold *experiment.RevertHold `json:"hold,omitempty"`
+
+	SkipVarianceReduction bool     `json:"skip_variance_reduction,omitempty"` // both from form 12 on
+	KeepAttributes        []string `json:"keep_attributes,omitempty"`
 
 	AcceptedBias bool `json:"accepted_bias,omitempty"` // the author accepted that this version biases the results; not inherited
 }
@@ -112,11 +115,19 @@ type metricRecord struct {
 	BaselineDays int                    `json:"baseline_days,omitempty"`
 	Quantile     float64                `json:"quantile,omitempty"`
 	SkipUnsigned bool                   `json:"skip_unsigned,omitempty"` // from form 6 on
+
+	Filter      string            `json:"filter,omitempty"` // all four from form 12 on
+	PerFilter   string            `json:"per_filter,omitempty"`
+	StepFilters *experiment.Steps `json:"step_filters,omitempty"`
+	Property    string            `json:"property,omitempty"`
 }
 
 // inherit copies the fields that the writer of r did not know from donor, the experiment's latest definition that has
 // these fields.
 func (r *definitionRecord) inherit(donor definitionRecord) {
+	if r.Form < 12 {
+		r.SkipVarianceReduction, r.KeepAttributes = donor.SkipVarianceReduction, donor.KeepAttributes
+	}
 	if r.Form < 11 {
 		r.SignificanceLevel = donor.SignificanceLevel
 	}
@@ -176,6 +187,15 @@ func (m metricRecord) inheritLabels(form int, old metricRecord) metricRecord {
 // inherit returns m, which was written in the given form, with the newer fields copied from old, which is the same metric
 // in the donor definition.
 func (m metricRecord) inherit(form int, old metricRecord) metricRecord {
+	if form < 12 {
+		m.Filter, m.Property = old.Filter, old.Property
+		if m.Per == old.Per {
+			m.PerFilter = old.PerFilter
+		}
+		if m.Steps != nil && old.Steps != nil && slices.Equal(*m.Steps, *old.Steps) {
+			m.StepFilters = old.StepFilters
+		}
+	}
 	if form < 6 {
 		m.SkipUnsigned = old.SkipUnsigned
 	}
@@ -208,6 +228,7 @@ func newRecord(e experiment.Experiment) definitionRecord {
 		Eligible: d.Eligible, AA: d.AA, MaxUnits: d.MaxUnits, Bucketing: d.Bucketing, SwitchedOff: e.SwitchedOff, Ship: e.Outcome.Ship, Keep: e.Outcome.Keep,
 		FixedHorizon: d.FixedHorizon, Owner: d.Owner, Name: d.Name, PlannedUnits: d.PlannedUnits, ExpectedUnits: d.ExpectedUnits,
 		FollowUpHours: d.FollowUpHours, Tags: d.Tags, SignificanceLevel: d.SignificanceLevel, Hold: e.Hold,
+		SkipVarianceReduction: d.SkipVarianceReduction, KeepAttributes: d.KeepAttributes,
 	}
 	if e.Outcome.TestedAudience {
 		r.Ship, r.ShipToAudience = "", e.Outcome.Ship
@@ -250,6 +271,7 @@ func decodeDefinition(text, donor []byte, e *experiment.Experiment) error {
 	d.MaxUnits, d.Bucketing, d.FixedHorizon, d.Owner = r.MaxUnits, r.Bucketing, r.FixedHorizon, r.Owner
 	d.PlannedUnits, d.FollowUpHours, d.ExpectedUnits, d.Name = r.PlannedUnits, r.FollowUpHours, r.ExpectedUnits, r.Name
 	d.SignificanceLevel, e.Hold = r.SignificanceLevel, r.Hold
+	d.SkipVarianceReduction, d.KeepAttributes = r.SkipVarianceReduction, r.KeepAttributes
 	e.SwitchedOff, e.Outcome = r.SwitchedOff, experiment.Outcome{Ship: r.Ship, Keep: r.Keep}
 	if r.ShipToAudience != "" {
 		e.Outcome = experiment.Outcome{Ship: r.ShipToAudience, TestedAudience: true}
@@ -291,6 +313,10 @@ type experimentRow struct {
 	RunSalt    []byte     `db:"run_salt"`
 	RunStarted *time.Time `db:"run_started"`
 	RunStopped *time.Time `db:"run_stopped"`
+
+	IsAdjusted   bool       `db:"is_adjusted"`
+	HistorySince *time.Time `db:"history_since"`
+	TunedUnits   int64      `db:"tuned_units"`
 }
 
 func (r experimentRow) toExperiment() (experiment.Experiment, error) {
@@ -310,6 +336,10 @@ func (r experimentRow) toExperiment() (experiment.Experiment, error) {
 		e.Run = &experiment.Run{ID: *r.RunID, No: *r.RunNo, Salt: r.RunSalt, StartedAt: r.RunStarted.UTC()}
 		if r.RunStopped != nil {
 			e.Run.StoppedAt = r.RunStopped.UTC()
+		}
+		e.Run.Method = experiment.RunMethod{IsAdjusted: r.IsAdjusted, TunedUnits: r.TunedUnits}
+		if r.HistorySince != nil {
+			e.Run.Method.HistorySince = r.HistorySince.UTC()
 		}
 	}
 	return e, decodeDefinition(r.Definition, r.Donor, &e)

@@ -1,6 +1,7 @@
 package pgstore
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -230,7 +231,8 @@ func (w *decisionWriter) plan(ctx context.Context, d experiment.Decided, state u
 			if _, isRepeat := w.pending[k]; isRepeat {
 				w.Present++
 			}
-			w.units[key], w.pending[k] = known.Speaker(d.Unit), row
+			w.units[key] = known.Speaker(d.Unit)
+			w.add(k, row, w.snap.EncodeKeptAttributes(row.RunID, *cmp.Or(g.Attributes, new(experiment.KeptAttributes))))
 			known.Assignments = append(slices.DeleteFunc(slices.Clone(known.Assignments), func(a experiment.Assignment) bool { return a.RunID == row.RunID }), row)
 			w.trackNewRow(key, w.snap.LayerOf(g.Experiment), fit, known.Person != nil)
 		}

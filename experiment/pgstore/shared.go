@@ -86,6 +86,9 @@ func (s *Store) PutSharedMetric(ctx context.Context, m experiment.SharedMetric, 
 	if err := m.Validate(); err != nil {
 		return experiment.SharedMetric{}, err
 	}
+	if err := s.compiler.checkFilters("", m.Metric); err != nil {
+		return experiment.SharedMetric{}, err
+	}
 	note, text := experiment.NoteOf(ctx), encodeSharedMetric(m)
 	err := s.change(ctx, func(ctx context.Context, tx pgx.Tx) (done bool, err error) {
 		sharedMetrics, err := readSharedMetrics(ctx, tx)
@@ -101,6 +104,9 @@ func (s *Store) PutSharedMetric(ctx context.Context, m experiment.SharedMetric, 
 			return false, experiment.ErrConflict
 		}
 		if err := m.CheckDefaults(sharedMetrics); err != nil {
+			return false, err
+		}
+		if err := requireMetricSupport(ctx, tx, "", m.Metric); err != nil {
 			return false, err
 		}
 		m.UpdatedAt = s.timestamp()

@@ -103,7 +103,7 @@ func (d decideAttempt) run(ctx context.Context) (a experiment.Answer, done bool,
 		if len(newAssignments) == 0 || d.q.Trace != nil {
 			return d.snap.Respond(d.q, k.known, decisions, now), true, attributesErr()
 		}
-		stored, err := d.s.assignments.submit(ctx, newEnrollRequest(canonicalUnit, k.canonical(key), d.snap, k.identity, newAssignments), 1)
+		stored, err := d.s.assignments.submit(ctx, d.newEnrollRequest(canonicalUnit, k.canonical(key), k.identity, newAssignments), 1)
 		switch {
 		case err != nil, stored.stale:
 			return a, false, err

@@ -37,9 +37,9 @@ ON CONFLICT DO NOTHING`
 // insertOptimisticSQL enrolls the units that have no assignment in the runs $8. The test for null keeps the planner from
 // searching the index once for each run.
 const insertOptimisticSQL = `
-INSERT INTO assignment (unit_key, run_id, treatment, version, assigned_at)
-SELECT key, run, treatment, version, at
-FROM unnest($3::uuid[], $4::int4[], $5::int2[], $6::int8[], $7::timestamptz[]) AS guess (key, run, treatment, version, at)
+INSERT INTO assignment (unit_key, run_id, treatment, version, assigned_at, attributes)
+SELECT key, run, treatment, version, at, nullif(kept, '')::jsonb
+FROM unnest($3::uuid[], $4::int4[], $5::int2[], $6::int8[], $7::timestamptz[], $9::text[]) AS guess (key, run, treatment, version, at, kept)
 WHERE ` + unknownSQL + `
 	AND NOT EXISTS (SELECT FROM assignment WHERE unit_key = key AND ($8::int4[] IS NULL OR run_id = ANY ($8)) OFFSET 0)
 ON CONFLICT DO NOTHING
@@ -65,7 +65,7 @@ func (d decideAttempt) loadOrEnroll(
 	}
 	s.metrics.cacheMisses.Inc()
 	invalidationsBefore := s.cache.invalidations.Load()
-	found, err := s.uncached.submit(ctx, enrollRequest{unit: d.q.Unit, key: key, version: period.version, newAssignments: newAssignments}, 1)
+	found, err := s.uncached.submit(ctx, enrollRequest{unit: d.q.Unit, key: key, snap: d.snap, newAssignments: newAssignments, attributes: d.q.Attributes}, 1)
 	if err != nil || found.version != period.version || found.listsVersion != period.version {
 		return unitState{}, false, err
 	}
@@ -91,7 +91,7 @@ func (s *Store) flushUncached(ctx context.Context, requests []enrollRequest) ([]
 			b.Queue(shareIdentitiesSQL, lockStripes(units.Keys))
 		}
 		b.Queue(insertUnknownUnitsSQL, batch.version, lists, units.Keys, units.Types, units.IDs)
-		args := []any{batch.version, lists, rows.units, rows.runs, rows.treatments, rows.versions, rows.times, snap.RunsInUse()}
+		args := []any{batch.version, lists, rows.units, rows.runs, rows.treatments, rows.versions, rows.times, snap.RunsInUse(), batch.listAttributes(rows)}
 		b.Queue(insertOptimisticSQL, args...).Query(func(r pgx.Rows) error {
 			var k rowKey
 			_, err := pgx.ForEachRow(r, []any{(*[16]byte)(&k.unit), &k.run}, func() error {

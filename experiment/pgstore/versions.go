@@ -26,7 +26,7 @@ type versionRow struct {
 // reason and accepted_bias. The run of a version is the latest run that had started when the version was written.
 const versionsSQL = `
 SELECT e.id, e.key, l.key AS layer, v.state, v.version, v.definition, NULL::jsonb AS fuller, e.created_at, v.at AS updated_at,
-	r.id AS run_id, r.no AS run_no, r.salt AS run_salt, r.started_at AS run_started,
+	r.id AS run_id, r.no AS run_no, r.salt AS run_salt, r.started_at AS run_started, ` + runMethodSQL + `,
 	(
 		SELECT min(s.at)
 		FROM experiment_version s
@@ -39,7 +39,7 @@ JOIN layer l ON l.id = e.layer_id
 JOIN experiment_version v ON v.experiment_id = e.id
 LEFT JOIN change_note n ON n.change_id = v.change_id
 LEFT JOIN LATERAL (
-	SELECT id, no, salt, started_at
+	SELECT id, no, salt, started_at, is_adjusted, history_since, tuned_units
 	FROM run
 	WHERE experiment_id = e.id AND started_at <= v.at
 	ORDER BY no DESC

@@ -59,6 +59,8 @@ type Assignment struct {
 	AssignedAt time.Time  `json:"assigned_at"`
 	ExposedAt  *time.Time `json:"exposed_at,omitempty"` // Absent until an exposure is reported.
 	Unit       Unit       `json:"unit,omitzero"`        // The ID that got the treatment. Only set for a merged identity.
+
+	Attributes *experiment.KeptAttributes `json:"attributes,omitempty"` // The targeting attributes that the experiment keeps.
 }
 
 // ExportedAssignment is one row of an export of assignments. The field names are those that xpd import reads.

@@ -70,5 +70,6 @@ func RecordExclusions(ctx context.Context, tx pgx.Tx) error {
 // QueueErasure queues the statement that records the erasure of a user's IDs. It must precede the deletion of the user's attributes.
 func QueueErasure(b *pgx.Batch, ids [][16]byte) {
 	b.Queue(recordSQL(`
-SELECT '', '-infinity' UNION ALL SELECT jsonb_object_keys(attributes), '-infinity' FROM unit_attribute WHERE unit_key = ANY ($2::uuid[])`), Erasures, ids)
+SELECT '', '-infinity' UNION ALL SELECT jsonb_object_keys(attributes), '-infinity' FROM unit_attribute WHERE unit_key = ANY ($2::uuid[])
+UNION ALL SELECT jsonb_object_keys(attributes), '-infinity' FROM assignment WHERE unit_key = ANY ($2::uuid[])`), Erasures, ids)
 }

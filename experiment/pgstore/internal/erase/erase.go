@@ -85,7 +85,7 @@ func queueAnonymization(b *pgx.Batch, old [16]byte, before pgtype.Timestamptz, c
 			return nil
 		}
 	}
-	b.Queue(`UPDATE assignment SET unit_key = $2 WHERE unit_key = $1 AND least(assigned_at, imported_at) < $3`, old, anonymous, before).
+	b.Queue(`UPDATE assignment SET unit_key = $2, attributes = NULL WHERE unit_key = $1 AND least(assigned_at, imported_at) < $3`, old, anonymous, before).
 		Exec(addTo(&counts.Assignments))
 	const followAssignment = ` SET unit_key = $2 WHERE unit_key = $1 AND run_id NOT IN (SELECT run_id FROM assignment WHERE unit_key = $1)`
 	b.Queue(`UPDATE exposure`+followAssignment, old, anonymous).Exec(addTo(&counts.Exposures))
