@@ -91,8 +91,11 @@ func (r *reading) buildReport(ctx context.Context, e experiment.Experiment, isFr
 			return err
 		}
 		r.runAge.Store(int64(r.now.Sub(*cmp.Or(pace.First, &e.Run.StartedAt))))
-		events := eventsql.NewScope(v, *e.Run, settings, r.now).Stratified(analysis.StrataOf(e, weights))
-		result, err = r.readResults(ctx, reportRequest{e, weights, settings, events, sink}, &out)
+		events := eventsql.NewScope(v, *e.Run, settings, r.now).Stratified(analysis.StrataOf(e, weights)).Keeping(e)
+		if result, err = r.readResults(ctx, reportRequest{e, weights, settings, events, sink}, &out); err != nil || out.MovedOut {
+			return err
+		}
+		out.OtherUnitTypes, err = events.FindOtherUnitTypes(ctx, e, *cmp.Or(pace.First, &e.Run.StartedAt))
 		return err
 	})
 	if err != nil {
@@ -164,6 +167,7 @@ func (r *Reporter) readResults(ctx context.Context, req reportRequest, out *Repo
 	case err != nil:
 	case final == nil || frozen.FindRawSetting(req.settings) != "":
 		if out.Missing, err = c.checkRawReport(ctx, req); err == nil {
+			out.MissingHistory = c.findMissingHistory(req.e)
 			result, err = r.fillFromEvents(ctx, req, out)
 		}
 	default:

@@ -43,11 +43,21 @@ func (c coverage) checkRawReport(ctx context.Context, req reportRequest) (*conte
 	return lacks, c.final.RefuseRawRequest(lacks, frozen.FindRawSetting(req.settings), problem)
 }
 
+// findMissingHistory returns the months that the automatic adjustment of a stopped run has lost, or nil. A running run loses none.
+func (c coverage) findMissingHistory(e experiment.Experiment) *content.MissingMonths {
+	lost := c.gaps.Within(gaps.HistorySince(e, e.Run.StartedAt), e.Run.StartedAt).RemovedSince(e.Run.StartedAt).Restorable()
+	if len(lost) == 0 || !gaps.UsesHistory(e) {
+		return nil
+	}
+	return new(lost.Summarize())
+}
+
 // checkBreakdown describes when the breakdown's property became known. A unit's value can come from any earlier event, so all
 // earlier gaps concern the units that have no value before their exposure.
 func (c coverage) checkBreakdown(ctx context.Context, req reportRequest, exposed int64) (*content.Breakdown, error) {
 	b, err := req.events.CheckBreakdown(ctx, req.e, req.settings.By, exposed)
-	if earlier := c.gaps.Within(time.Time{}, req.events.Horizon); err == nil && len(earlier) > 0 && b.Known-b.AfterExposure < b.Units {
+	earlier := c.gaps.Within(time.Time{}, req.events.Horizon)
+	if err == nil && len(earlier) > 0 && b.Known-b.AfterExposure < b.Units && !strings.HasPrefix(b.Property, content.ExperimentPrefix) {
 		b.Missing = new(earlier.Summarize())
 	}
 	return b, err

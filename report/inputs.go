@@ -1,10 +1,12 @@
 package report
 
 import (
+	"strings"
 	"time"
 
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/internal/inputs"
+	"github.com/xpd-platform/xpd/report/content"
 )
 
 // listInputs returns the inputs of a result that counts the units of a run, or all units if run is the zero value. The events come first.
@@ -20,8 +22,13 @@ func listInputs(run experiment.Run, s Settings) []inputs.Input {
 	if run.ID != 0 {
 		list = append(list, inputs.Input{Kind: inputs.Assignments, Subject: inputs.RunSubject(run.ID)})
 	}
-	if s.By != "" { // The groups are named after the values of the attribute.
-		list = append(list, inputs.Input{Kind: inputs.Attributes, Subject: s.By}, inputs.Input{Kind: inputs.Erasures, Subject: s.By, IsPersonal: true})
+	for _, name := range content.SplitDimensions(s.By) {
+		if strings.HasPrefix(name, content.ExperimentPrefix) {
+			list = append(list, inputs.Input{Kind: inputs.Assignments})
+			continue
+		}
+		// The groups are named after the values of the attribute.
+		list = append(list, inputs.Input{Kind: inputs.Attributes, Subject: name}, inputs.Input{Kind: inputs.Erasures, Subject: name, IsPersonal: true})
 	}
 	return list
 }

@@ -14,7 +14,7 @@ import (
 )
 
 // resultFormat increases whenever the same data give a different result, so that a release ignores the stored results of others.
-const resultFormat = 4
+const resultFormat = 5
 
 // request names a result. One of the pointers is set. The JSON form is stored with the result, so that any node can refresh it.
 type request struct {

@@ -78,7 +78,9 @@ func (r *reading) loadPastExperiment(ctx context.Context, e experiment.Experimen
 // measurePastRun reads from the past experiment the traffic and the baseline (the metric's rate, or its mean and
 // standard deviation) that q omits. m is nil if q needs no baseline. It is safe to retry.
 func (r *Reporter) measurePastRun(ctx context.Context, v eventsql.View, q content.PowerQuery, m *experiment.Metric, out *power.PastExperiment) (err error) {
-	s := eventsql.NewScope(v, *out.Run, Settings{}, r.o.Now())
+	run := *out.Run
+	run.Method.IsAdjusted = !out.SkipVarianceReduction // The plan is for a new run, even if an earlier release started the past run.
+	s := eventsql.NewScope(v, run, Settings{}, r.o.Now())
 	if q.UnitsPerDay == 0 {
 		out.HourlyNewUnits, err = s.Newcomers(ctx)
 	}

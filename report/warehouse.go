@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/xpd-platform/xpd/pipeline"
@@ -43,6 +44,24 @@ func unusableReason(s pipeline.Status) string {
 	return ""
 }
 
+// findUnsupported returns the part of a request that no sink can compute, or "".
+func findUnsupported(req reportRequest) string {
+	switch by := req.settings.By; {
+	case req.e.PlannedUnits > 0:
+		return "the interim analyses of a group sequential test"
+	case !req.settings.DateRange.IsZero():
+		return "a date range"
+	case strings.ContainsAny(by, ",:") || slices.Contains(req.e.KeepAttributes, by):
+		return "a breakdown by anything but one event property"
+	}
+	for _, m := range analysis.MetricsOf(req.e) {
+		if len(m.Filters()) > 0 || m.Property != "" || m.Kind.Traits().Distinct != 0 {
+			return "the metric " + m.Key + ", which has a filter rule, reads a property or counts distinct values"
+		}
+	}
+	return ""
+}
+
 // fillFromWarehouse calls fill with a source that reads from the ClickHouse sink, and returns which database served the
 // report. Unless the result names ClickHouse, the caller must still fill the report. The sink does not get the standard
 // report of a small run, because waiting for the sink would only slow that report down.
@@ -66,10 +85,8 @@ func (r *Reporter) fillFromWarehouse(ctx context.Context, req reportRequest, fil
 		return fallBack("the sink does not have the attributes that feeds import")
 	case unusableReason(sink) != "":
 		return fallBack(unusableReason(sink))
-	case req.e.PlannedUnits > 0:
-		return fallBack("the sink cannot compute the interim analyses of a group sequential test")
-	case !req.settings.DateRange.IsZero():
-		return fallBack("the sink cannot compute a date range")
+	case findUnsupported(req) != "":
+		return fallBack("the sink cannot compute " + findUnsupported(req))
 	case q.Events.Offset == nil:
 		return fallBack("the report's snapshot has no offset in the export stream")
 	}

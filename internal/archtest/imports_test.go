@@ -28,7 +28,7 @@ var dependencyOrder = []string{
 var purePackages = []string{
 	"experiment", "experiment/flags", "experiment/internal/bucketing", "experiment/internal/clientinput", "experiment/internal/impact", "experiment/wire", "failover", "failover/explain", "failover/wire", "internal/backoff", "internal/connbudget", "internal/eventfields", "internal/finding", "internal/numbering", "internal/property", "internal/student", "internal/words", "notify", "pgcluster", "pipeline", "stats", "stats/figure",
 	"tuning", "tuning/activity", "tuning/checks", "tuning/internal/redundant", "tuning/queries", "simulation/oracle", "simulation/world",
-	"report/content", "report/internal/analysis", "report/internal/power", "report/internal/refresh", "report/internal/robust", "internal/sheet", "recommend",
+	"report/content", "report/internal/analysis", "report/internal/power", "report/internal/refresh", "report/internal/regression", "report/internal/robust", "internal/runplan", "internal/sheet", "recommend",
 	"feed/wire", "recommend/wire", "pgcluster/spec",
 }
 

@@ -55,8 +55,10 @@ func (r Report) writeDays(b *strings.Builder) {
 		return
 	}
 	for i, m := range r.Days[0].Metrics {
+		var notes []string
 		if overall := slices.IndexFunc(r.Metrics, func(o Metric) bool { return o.Metric == m.Metric }); overall >= 0 {
 			m.Currency = r.Metrics[overall].Currency // a single day's main currency may differ from the run's
+			notes = r.Metrics[overall].DayNotes()
 		}
 		currencySuffix := ""
 		if m.Currency != "" {
@@ -74,7 +76,7 @@ func (r Report) writeDays(b *strings.Builder) {
 			}
 			b.WriteByte('\n')
 		}
-		for _, note := range m.DayNotes() {
+		for _, note := range notes {
 			writeParagraph(b, "", note)
 		}
 	}
@@ -82,7 +84,7 @@ func (r Report) writeDays(b *strings.Builder) {
 
 // DayNotes says how the results of m for single days differ from the result of the run.
 func (m Metric) DayNotes() (notes []string) {
-	if m.DefinedAs != nil && m.DefinedAs.BaselineDays > 0 {
+	if m.isAdjusted() || m.DefinedAs != nil && m.DefinedAs.BaselineDays > 0 {
 		notes = append(notes, "the results of single days are not adjusted for behavior before exposure (CUPED)")
 	}
 	return notes

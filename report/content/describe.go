@@ -30,9 +30,33 @@ func (m Metric) describe() string {
 	}
 	text += kind.From + m.Event
 	if d != nil {
-		text += conditionsText(d.Where) + windowText(*d)
+		if d.Property != "" {
+			text += " (property " + d.Property + ")"
+		}
+		text += eventFilterText(*d) + otherFiltersText(*d) + windowText(*d)
 		if d.SkipUnsigned {
 			text += ", excluding unsigned browser events"
+		}
+	}
+	return text
+}
+
+// eventFilterText returns the clauses that describe which events of its own type a metric counts.
+func eventFilterText(d experiment.Metric) string {
+	if d.Filter == "" {
+		return conditionsText(d.Where)
+	}
+	return conditionsText(d.Where) + " where " + strings.Join(strings.Fields(d.Filter), " ")
+}
+
+// otherFiltersText returns the clauses that describe the filters of a ratio's denominator and of a funnel's steps.
+func otherFiltersText(d experiment.Metric) (text string) {
+	d.Filter = ""
+	for _, f := range d.Filters() {
+		if rule := strings.Join(strings.Fields(f.Rule), " "); rule == "true" {
+			text += ", with every " + f.Event
+		} else {
+			text += ", with only " + f.Event + " where " + rule
 		}
 	}
 	return text
@@ -88,22 +112,26 @@ func (m Metric) writeSteps(b *strings.Builder) {
 
 // Caption returns a description of what m measures, for the console. unit is the noun for a unit, such as "user".
 func (m Metric) Caption(unit string) string {
-	text, per, where := m.Kind.Traits().Caption, unit, ""
+	text, per, where, value, values, others := m.Kind.Traits().Caption, unit, "", "Value", "values", ""
 	if d := m.DefinedAs; d != nil {
-		per, where = cmp.Or(d.Per, unit), conditionsText(d.Where)
+		per, where, others = cmp.Or(d.Per, unit), eventFilterText(*d), otherFiltersText(*d)
+		if d.Property != "" {
+			value, values = "Sum of the property "+d.Property, d.Property+" values"
+		}
 		if d.SkipUnsigned {
 			where += " (excluding unsigned browser events)"
 		}
 		if d.Quantile != 0 {
 			text = formatExact(d.Quantile) + " " + strings.ToLower(text[:1]) + text[1:]
 		}
-		text += windowText(*d)
+		text += "{others}" + windowText(*d)
 	}
 	if m.Currency != "" {
 		text += ", in " + m.Currency
 	}
 	return strings.NewReplacer(
 		"a {event}", withArticle(m.Event), "{units}", words.Plural(unit), "{event}", m.Event, "{events}", words.Plural(m.Event), "{per}", per, "{where}", where,
+		"{Value}", value, "{values}", values, "{others}", others,
 	).Replace(text)
 }
 
@@ -148,11 +176,37 @@ func (m Metric) comparisonNotes() (notes []string) {
 	if len(notes) > general {
 		notes = append(notes, "the values cover different periods: do not compare them across rows")
 	}
-	if slices.ContainsFunc(m.Comparisons(), func(c *Comparison) bool { return c.Adjusted != nil }) {
-		notes = append(notes, "the values are unadjusted; the differences and lifts are adjusted for behavior before exposure (CUPED)")
-		if len(m.Factors) > 0 {
-			notes = append(notes, "the effects of the factors are not adjusted, so they can differ from the adjusted lifts")
+	return append(notes, m.adjustmentNotes()...)
+}
+
+func (m Metric) isAdjusted() bool {
+	return slices.ContainsFunc(m.Comparisons(), func(c *Comparison) bool { return c.Adjusted != nil })
+}
+
+// adjustmentNotes says that the effects are adjusted for behavior before exposure, and what the adjustment has saved.
+func (m Metric) adjustmentNotes() []string {
+	if !m.isAdjusted() {
+		return nil
+	}
+	notes := []string{"the values are unadjusted; the differences and lifts are adjusted for behavior before exposure (CUPED)"}
+	var savings, plain []string
+	for _, r := range m.Results {
+		switch c := r.Comparison; {
+		case c == nil || c.Withheld == NotYet:
+		case c.Adjusted == nil:
+			plain = append(plain, r.Treatment)
+		case c.Adjusted.UnitsSaved > 0:
+			savings = append(savings, fmt.Sprintf("%s units for %s (%s less variance)", formatRough(float64(c.Adjusted.UnitsSaved)), r.Treatment, percent(c.Adjusted.Reduction)))
 		}
+	}
+	if savings != nil {
+		notes = append(notes, "the adjustment has saved about "+strings.Join(savings, ", "))
+	}
+	if plain != nil {
+		notes = append(notes, "too few units for an adjustment: "+strings.Join(plain, ", "))
+	}
+	if len(m.Factors) > 0 {
+		notes = append(notes, "the effects of the factors are not adjusted, so they can differ from the adjusted lifts")
 	}
 	return notes
 }

@@ -21,6 +21,10 @@ type Report struct {
 	IgnoredMetrics []string `json:"ignored_metrics,omitempty"`
 	// Present if archiving or retention has removed events that the results need.
 	Missing *MissingEvents `json:"missing_events,omitempty"`
+	// The months before the run whose events the adjustment lacks, although the run's final result has used them.
+	MissingHistory *MissingMonths `json:"missing_history,omitempty"`
+	// The event types of the metrics that mostly name another unit type than the experiment's.
+	OtherUnitTypes []OtherUnitType `json:"other_unit_types,omitempty"`
 	// Set in a holdout report, whose two groups appear as treatments and whose time range appears as the run.
 	Domain      string           `json:"domain,omitempty"`
 	State       experiment.State `json:"state"`
@@ -110,6 +114,7 @@ type Day struct {
 type Segment struct {
 	Segment    string      `json:"segment"`          // The value of the property. Empty for units without a value.
 	Others     int         `json:"others,omitempty"` // If set, the segment combines this many rare values.
+	Values     []string    `json:"values,omitempty"` // In a breakdown by two dimensions: the value of each. Empty for units without a value.
 	Treatments []Treatment `json:"treatments"`
 	Metrics    []Metric    `json:"metrics"`
 }
@@ -123,6 +128,10 @@ type Method struct {
 	Comparisons  int    `json:"comparisons"`                       // The number of comparisons with the control, over all goals.
 
 	Plan *Plan `json:"plan,omitempty"` // Present if the run uses a group sequential test.
+
+	// The run adjusts an effect for the units' behavior before their exposure, if that behavior predicts the metric and the sample is large enough.
+	IsAdjusted bool  `json:"adjusted,omitempty"`
+	TunedUnits int64 `json:"tuned_units,omitempty"` // The number of units at which the always-valid test is most sensitive.
 }
 
 // Edit is a change to an experiment after which new units cannot be compared with earlier ones.
@@ -362,6 +371,8 @@ type Adjusted struct {
 	Lift       figure.Effect `json:"lift"`
 	P          figure.Number `json:"p"`
 	Reduction  figure.Number `json:"variance_reduction"` // The share by which the variance of the difference was reduced.
+
+	UnitsSaved int64 `json:"units_saved,omitempty"` // The number of further units that an unadjusted comparison would need to be as precise.
 }
 
 // Watched holds the always-valid (sequential) intervals and p-value. They refer to the adjusted effect, if there is

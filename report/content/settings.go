@@ -28,7 +28,7 @@ type Settings struct {
 	AfterStop   time.Duration  // how long after the stop events still count
 	Conflicting bool           // include units seen in two treatments, under their assigned treatment
 	AsOf        *time.Time     // include only data received by this time; nil means all data
-	By          string         // an event property by which to break down the results
+	By          string         // the dimensions by which to break down the results; see SplitDimensions
 	Days        int            // number of days after exposure for which to report daily results
 	Afresh      bool           // recompute from raw events, even if a stored result exists
 	Outlook     bool           // also estimate the time to a verdict and the power
@@ -75,6 +75,9 @@ func ParseSettings(q url.Values) (Settings, error) {
 	}
 	if s.By = q.Get(propertyParam); !utf8.ValidString(s.By) || strings.ContainsRune(s.By, 0) {
 		return s, &experiment.InvalidError{Field: propertyParam, Reason: "must be the name of an event property"}
+	}
+	if err := CheckDimensions(s.By); err != nil {
+		return s, err
 	}
 	if text := q.Get(daysParam); text != "" {
 		if s.Days, err = strconv.Atoi(text); err != nil || s.Days < 1 || s.Days > maxDays {

@@ -17,6 +17,13 @@ func Warn(r Report) []string {
 	if r.VerdictChange != nil {
 		out = slices.Insert(out, 0, r.VerdictChange.warning())
 	}
+	if r.MissingHistory != nil {
+		out = append(out, "The adjustment for behavior before exposure lacks some events, so the effects can differ from the run's final result: "+
+			r.MissingHistory.Describe()+".")
+	}
+	for _, o := range r.OtherUnitTypes {
+		out = append(out, o.warning())
+	}
 	var unsigned, outOfRange []string
 	for _, m := range r.Metrics {
 		if m.UnmatchedFilter != "" {
@@ -69,7 +76,7 @@ func Warn(r Report) []string {
 func (m Metric) unsignedParts() (parts []string) {
 	if u := m.Unsigned; u != nil {
 		text := words.Percent(u.Share) + " of " + m.Metric
-		if m.Currency != "" {
+		if m.Currency != "" && u.Amount != 0 {
 			text += " in " + m.Currency + " (" + words.Money(u.Amount, m.Currency) + ")"
 		}
 		parts = append(parts, text)

@@ -192,7 +192,7 @@ func (s sampleSource) sortedValues(cell int16) (values []int64) {
 	return values
 }
 
-func (s sampleSource) Quantile(_ context.Context, m experiment.Metric, cell int16) (CellQuantile, error) {
+func (s sampleSource) Quantile(_ context.Context, m experiment.Metric, cell int16, _ string) (CellQuantile, error) {
 	values := s.sortedValues(cell)
 	if len(values) == 0 {
 		return CellQuantile{}, nil

@@ -96,7 +96,7 @@ func checkableEffect(d *Design, m content.Metric, r content.Result) (stats.Estim
 	if r.Converted+control.Converted < minConvertedUnits {
 		return stats.Estimate{}, 0
 	}
-	return d.estimateOf(*c), d.tests[c].units
+	return d.estimateOf(c), d.tests[c].units
 }
 
 // bonferroniCheck combines the p-values ps of one check: it returns the smallest, multiplied by len(ps) and by checks, the

@@ -6,6 +6,7 @@ import (
 
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/report/content"
+	"github.com/xpd-platform/xpd/report/internal/regression"
 	"github.com/xpd-platform/xpd/report/internal/robust"
 	"github.com/xpd-platform/xpd/stats"
 	"github.com/xpd-platform/xpd/stats/figure"
@@ -22,13 +23,16 @@ type sums struct {
 	volume    float64       // the sum of the absolute values of the events
 	secondary stats.Summary // the sums of the secondary value alone
 	quantile  CellQuantile  // for a quantile metric
+
+	history    regression.Sums        // of the covariates from before the exposure
+	adjustment *regression.Adjustment // set by regress, and only for one treatment in one stratum
 }
 
 func (s sums) proportion() stats.Proportion {
 	return stats.Proportion{Successes: s.converted, N: s.summary.N}
 }
 
-// merge returns the combined sums of s and o. Quantiles cannot be merged and are dropped.
+// merge returns the combined sums of s and o. Quantiles and adjustments cannot be merged and are dropped.
 func (s sums) merge(o sums) sums {
 	switch {
 	case s.summary.N == 0:
@@ -39,7 +43,7 @@ func (s sums) merge(o sums) sums {
 	out := sums{
 		converted: s.converted + o.converted, capped: s.capped + o.capped,
 		summary: s.summary.Merge(o.summary), joint: s.joint.Merge(o.joint), known: s.known.Merge(o.known), steps: slices.Clone(s.steps),
-		volume: s.volume + o.volume, secondary: s.secondary.Merge(o.secondary),
+		volume: s.volume + o.volume, secondary: s.secondary.Merge(o.secondary), history: s.history.Merge(o.history),
 	}
 	for i, n := range o.steps {
 		out.steps[i] += n
@@ -50,6 +54,7 @@ func (s sums) merge(o sums) sums {
 // compare returns the results of all treatments, including each treatment's comparison with the control. byStratum has
 // the sums by stratum (a period of constant treatment weights) and treatment number.
 func (d *Design) compare(metricMethod method, m experiment.Metric, arms []Arm, byStratum []map[int16]sums) ([]content.Result, error) {
+	regress(metricMethod, m, arms, byStratum)
 	pooled, control := map[int16]sums{}, 0
 	results := make([]content.Result, len(arms))
 	for i, t := range arms {
@@ -58,7 +63,7 @@ func (d *Design) compare(metricMethod method, m experiment.Metric, arms []Arm, b
 		}
 		s := pooled[t.No]
 		results[i] = content.Result{Treatment: t.Key, Units: metricMethod.units(s), Converted: s.converted, Capped: s.capped, Steps: s.steps}
-		if m.Per == m.Event && m.Kind.Traits().NeedsValue { // An average omits the units whose events have no value.
+		if IsAverage(m) && m.Kind.Traits().NeedsValue { // An average omits the units whose events have no value.
 			results[i].Converted = results[i].Units
 		}
 		results[i].Value, results[i].Variance = metricMethod.value(s)
@@ -125,18 +130,22 @@ func comparePooled(metricMethod method, m experiment.Metric, arms []Arm, pooled 
 	spec.values[0], _ = metricMethod.value(c)
 	spec.values[1], _ = metricMethod.value(t)
 	spec.information = sumVariance(metricMethod, m, c, t)
+	both := []robust.Stratum[sums]{{Weight: 1, Control: c, Treatment: t}}
 	var cuped []stats.AdjustedTest
-	if m.BaselineDays != 0 {
-		adjust := prepareCUPED(arms, pooled, treatment)
+	if spec.isRegressed = isRegressed(m, both); spec.isRegressed || m.BaselineDays != 0 {
+		adjust := func(alpha float64) (stats.AdjustedTest, error) { return metricMethod.testRegressed(c, t, alpha), nil }
+		if m.BaselineDays != 0 {
+			adjust = prepareCUPED(arms, pooled, treatment)
+		}
 		adjusted, _ := adjust(experiment.DefaultAlpha) // spec.test returns the same error
 		spec.test, cuped = withCUPED(spec.test, adjust), []stats.AdjustedTest{adjusted}
 	}
-	if both := []robust.Stratum[sums]{{Weight: 1, Control: c, Treatment: t}}; m.Kind.Traits().Quantile {
+	if m.Kind.Traits().Quantile {
 		useDistributions(&spec, both)
 	} else {
 		addRobustTest(&spec, metricMethod, m, both, cuped)
 	}
-	if m.Kind.Traits().Share {
+	if m.Kind.Traits().Share && !spec.isRegressed {
 		spec.probHigher = func() (float64, error) {
 			beliefs, err := stats.BelieveRates([]stats.Proportion{c.proportion(), t.proportion()}, 1, 1, experiment.DefaultAlpha) // The level affects only the unused intervals.
 			if err != nil {
@@ -162,7 +171,9 @@ func (d *Design) runComparison(spec testSpec) (*content.Comparison, error) {
 	if !d.e.FixedHorizon || d.isStopped() {
 		spec.rule = d.defaultRule()
 	}
-	d.tests[c] = spec
+	if d.tests[c] = spec; c.Adjusted != nil {
+		c.Adjusted.UnitsSaved = countSavedUnits(spec.units, c.Adjusted.Reduction)
+	}
 	p := c.NominalP()
 	if !p.Defined || spec.units == 0 {
 		return c, nil
@@ -176,7 +187,7 @@ func (d *Design) runComparison(spec testSpec) (*content.Comparison, error) {
 	return c, nil
 }
 
-// withCUPED wraps the test of a treatment so that the result also has the CUPED-adjusted effect.
+// withCUPED wraps the test of a treatment so that the result also has the adjusted effect.
 func withCUPED(compare testFunc, adjust func(alpha float64) (stats.AdjustedTest, error)) testFunc {
 	return func(alpha float64) (*content.Comparison, error) {
 		c, err := compare(alpha)

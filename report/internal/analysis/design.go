@@ -37,6 +37,7 @@ type testSpec struct {
 	isSparse       bool       // so few units make up the sum that the intervals of a mean or a ratio are too narrow
 	contributors   float64    // the result of countContributors; 0 for a quantile
 	isQuantile     bool
+	isRegressed    bool                    // the effect is adjusted automatically; see regress
 	inAllStrata    bool                    // the treatment ran in all strata (periods of constant traffic weights) that the estimate uses
 	probHigher     func() (float64, error) // probability that the treatment has the higher value; nil means derive it from the test
 
@@ -54,7 +55,12 @@ func (d *Design) isStopped() bool { return !d.e.Run.StoppedAt.IsZero() }
 
 // alwaysValidRule returns the run's always-valid (sequential) decision rule.
 func (d *Design) alwaysValidRule() rule {
-	return sequentialRule{cmp.Or(d.e.ExpectedUnits, d.e.PlannedUnits, TunedUnits), d.e.Alpha()}
+	return sequentialRule{TunedUnitsOf(d.e), d.e.Alpha()}
+}
+
+// TunedUnitsOf returns the sample size at which the always-valid test of e's run is most sensitive.
+func TunedUnitsOf(e experiment.Experiment) int64 {
+	return cmp.Or(e.ExpectedUnits, e.PlannedUnits, e.Run.Method.TunedUnits, TunedUnits)
 }
 
 // defaultRule returns the decision rule for results that are not evaluated at planned interim analyses.

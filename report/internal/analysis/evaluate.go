@@ -13,7 +13,10 @@ import (
 // and the overall conclusion (Answer). archivedPValues has the p-values of goals whose events were archived. Those goals
 // have no results, but still count in the multiple comparison correction.
 func (d *Design) Evaluate(r *content.Report, archivedPValues []stats.Number) (err error) {
-	r.Method = content.Method{FixedHorizon: d.e.FixedHorizon, Correction: "holm", Plan: d.plan}
+	r.Method = content.Method{FixedHorizon: d.e.FixedHorizon, Correction: "holm", Plan: d.plan, IsAdjusted: d.e.Run.Method.IsAdjusted}
+	if !d.e.FixedHorizon {
+		r.Method.TunedUnits = TunedUnitsOf(d.e)
+	}
 	r.Analyses = d.analyses
 	if r.Method.Comparisons, err = d.evaluateGoals(r.Metrics, archivedPValues); err != nil {
 		return err

@@ -11,7 +11,8 @@ import (
 // explainEmptyResult returns why m's filter matches no event, or "". It reads events only if no treatment has a value other than 0.
 func explainEmptyResult(ctx context.Context, s Source, m experiment.Metric, measured content.Metric) (string, error) {
 	hasValue := func(r content.Result) bool { return r.Value.Defined && r.Value.Value != 0 }
-	if m.Where == nil || len(*m.Where) == 0 || measured.Problem != "" || slices.ContainsFunc(measured.Results, hasValue) {
+	isFiltered := m.Where != nil && len(*m.Where) > 0 || len(m.Filters()) > 0 || m.Kind.Traits().Distinct == experiment.DistinctProperty
+	if !isFiltered || measured.Problem != "" || slices.ContainsFunc(measured.Results, hasValue) {
 		return "", nil
 	}
 	return s.ExplainFilter(ctx, m)

@@ -128,9 +128,12 @@ func describeMissingValues(m experiment.Metric, rows []SumsRow) string {
 	if !m.Kind.Traits().NeedsValue || counted == 0 || withoutValue < counted {
 		return ""
 	}
-	advice := "send a number in that field, or use the kind count"
+	if m.Property != "" {
+		return fmt.Sprintf("no counted event %q has a number in the property %s; send a number such as 19.90, without a unit or a thousands separator", m.Event, m.Property)
+	}
+	advice := "send a number in that field, name a numeric property in the metric, or use the kind count"
 	if m.Event == experiment.EventPurchase {
-		advice = "the total of an order is not its value, so use the kind sales, with per: purchase for the average order"
+		advice = "the total of an order is not its value, so use the kind sales, with per: purchase for the average order, or the kind order_quantile"
 	}
 	return fmt.Sprintf("a metric of the kind %s reads the field value, but no counted event %q has a value; %s", m.Kind, m.Event, advice)
 }
@@ -243,22 +246,24 @@ func sumsByStratum(currency string, m experiment.Metric, rows []SumsRow, arms []
 func sumsOfStratum(stratum int, currency string, m experiment.Metric, rows []SumsRow, arms []Arm) (map[int16]sums, bool) {
 	byTreatment := make(map[int16]sums, len(arms))
 	for _, a := range arms {
-		var primary, secondary SumsRow
-		for _, r := range rows {
-			if r.Treatment != cell(stratum, a.No) {
-				continue
+		find := func(currency string) SumsRow {
+			if i := slices.IndexFunc(rows, func(r SumsRow) bool { return r.Treatment == cell(stratum, a.No) && r.CurrencyCode() == currency }); i >= 0 {
+				return rows[i]
 			}
-			if r.CurrencyCode() == currency {
-				primary = r
-			}
-			if r.CurrencyCode() == "" && IsMoneyPerCount(m) || r.CurrencyCode() == currency && !IsMoneyPerCount(m) {
-				secondary = r
-			}
+			return SumsRow{}
+		}
+		primary, secondary := find(currency), find(currency)
+		if IsMoneyPerCount(m) {
+			secondary = find("")
 		}
 		sum, ok := primary.parseSums(a.unitsByStratum[stratum], secondary, m.Per != "")
 		if !ok {
 			return nil, false
 		}
+		if m.Kind.Traits().Steps {
+			primary = find(strconv.Itoa(len(StepsOf(m))))
+		}
+		sum.history = parseHistory(m, find(""), primary, secondary)
 		byTreatment[a.No] = sum
 	}
 	if m.Kind.Traits().Steps {

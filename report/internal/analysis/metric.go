@@ -27,6 +27,9 @@ func Tolerance(s content.Settings) time.Duration {
 // pre-exposure covariate for CUPED.
 func HasSecondaryValue(m experiment.Metric) bool { return m.Per != "" || m.BaselineDays != 0 }
 
+// IsAverage reports whether m is a ratio whose numerator and denominator come from the same events, such as the average order value.
+func IsAverage(m experiment.Metric) bool { return m.Per == m.Event && m.PerFilter == "" }
+
 // IsMoneyPerCount reports whether m is a ratio of money to a count of events that have no currency, such as revenue per
 // session.
 func IsMoneyPerCount(m experiment.Metric) bool {

@@ -3,6 +3,7 @@ package analysis
 import (
 	"context"
 	"math"
+	"slices"
 
 	"gonum.org/v1/gonum/mathext"
 
@@ -45,36 +46,57 @@ func (d *Design) measureQuantile(ctx context.Context, s Source, m experiment.Met
 	if err != nil {
 		return out, err
 	}
-	out.LeftOut, out.Unsigned = excludedEvents(m.Kind.Traits(), rows), unsignedShare("", rows)
+	out.LeftOut = excludedEvents(m.Kind.Traits(), rows)
+	for i, currency := range currencies(m, rows) {
+		results, err := d.compareQuantilesIn(ctx, s, m, arms, currency)
+		if err != nil {
+			return out, err
+		}
+		if unsigned := unsignedShare(currency, rows); i == 0 {
+			out.Currency, out.Results, out.Unsigned = currency, results, withoutAmount(unsigned)
+		} else {
+			out.Others = append(out.Others, content.InCurrency{Currency: currency, Results: results, Unsigned: withoutAmount(unsigned)})
+		}
+	}
+	hasValues := slices.ContainsFunc(out.Results, func(r content.Result) bool { return r.Units > 0 })
+	if out.Problem = describeMissingValues(m, rows); !hasValues && out.Problem == "" {
+		out.Problem, err = s.NeverReceived(ctx, m)
+	}
+	return out, err
+}
+
+// withoutAmount removes the amount of money, because the sums of a quantile count events.
+func withoutAmount(u *content.Unsigned) *content.Unsigned {
+	if u != nil {
+		u.Amount = 0
+	}
+	return u
+}
+
+// compareQuantilesIn returns the results of a quantile in one currency, which is empty unless m measures money.
+func (d *Design) compareQuantilesIn(ctx context.Context, s Source, m experiment.Metric, arms []Arm, currency string) ([]content.Result, error) {
 	byStratum := make([]map[int16]sums, len(arms[0].unitsByStratum))
-	values := int64(0)
 	for stratum := range byStratum {
 		byStratum[stratum] = map[int16]sums{}
 		for _, a := range arms {
 			if a.unitsByStratum[stratum] == 0 {
 				continue
 			}
-			q, err := s.Quantile(ctx, m, cell(stratum, a.No))
+			q, err := s.Quantile(ctx, m, cell(stratum, a.No), currency)
 			if err != nil {
-				return out, err
+				return nil, err
 			}
-			values += q.Points.N
 			byStratum[stratum][a.No] = sums{summary: stats.Summary{N: q.Points.N}, quantile: q, converted: q.Units}
 		}
 	}
-	if out.Problem = describeMissingValues(m, rows); values == 0 && out.Problem == "" {
-		if out.Problem, err = s.NeverReceived(ctx, m); err != nil {
-			return out, err
-		}
-	}
 	metricMethod, _ := methodOf(m)
-	out.Results, err = d.compare(metricMethod, m, arms, byStratum)
-	for i, r := range out.Results {
+	results, err := d.compare(metricMethod, m, arms, byStratum)
+	for i, r := range results {
 		if r.Weighted != nil { // the quantiles of strata cannot be merged into an overall quantile
-			out.Results[i].Value = *r.Weighted
+			results[i].Value = *r.Weighted
 		}
 	}
-	return out, err
+	return results, err
 }
 
 func quantileOf(s sums) (value, variance stats.Number) {

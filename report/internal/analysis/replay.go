@@ -19,6 +19,16 @@ type Goal struct {
 	Problem   string                 `json:"problem,omitempty"`
 
 	UnmatchedFilter string `json:"unmatched_filter,omitempty"` // the result of ExplainFilter
+
+	MoneyQuantiles map[string]map[int16]CellQuantile `json:"money_quantiles,omitempty"` // by currency; replaces Quantiles for money
+}
+
+// quantilesIn returns the quantiles in a currency, by cell.
+func (g Goal) quantilesIn(currency string) map[int16]CellQuantile {
+	if currency == "" {
+		return g.Quantiles
+	}
+	return g.MoneyQuantiles[currency]
 }
 
 // countsOpenWindows reports whether an earlier release recorded g for a funnel. Such a record includes all units, and has no Mature.
@@ -64,9 +74,12 @@ func (n recordingSource) Sums(ctx context.Context, m experiment.Metric, caps Cap
 	return n.goal.Rows, err
 }
 
-func (n recordingSource) Quantile(ctx context.Context, m experiment.Metric, cell int16) (CellQuantile, error) {
-	q, err := n.Source.Quantile(ctx, m, cell)
-	n.goal.Quantiles[cell] = q
+func (n recordingSource) Quantile(ctx context.Context, m experiment.Metric, cell int16, currency string) (CellQuantile, error) {
+	q, err := n.Source.Quantile(ctx, m, cell, currency)
+	if n.goal.quantilesIn(currency) == nil {
+		n.goal.MoneyQuantiles[currency] = map[int16]CellQuantile{}
+	}
+	n.goal.quantilesIn(currency)[cell] = q
 	return q, err
 }
 
@@ -103,8 +116,8 @@ func (r replaySource) Sums(context.Context, experiment.Metric, Caps) ([]SumsRow,
 	return r.goal.Rows, nil
 }
 
-func (r replaySource) Quantile(_ context.Context, _ experiment.Metric, cell int16) (CellQuantile, error) {
-	return r.goal.Quantiles[cell], nil
+func (r replaySource) Quantile(_ context.Context, _ experiment.Metric, cell int16, currency string) (CellQuantile, error) {
+	return r.goal.quantilesIn(currency)[cell], nil
 }
 
 func (r replaySource) NeverReceived(context.Context, experiment.Metric) (string, error) {
@@ -157,8 +170,8 @@ func (s recordedSource) Sums(_ context.Context, m experiment.Metric, _ Caps) ([]
 	return s.r.Sums[m.Key].Rows, nil
 }
 
-func (s recordedSource) Quantile(_ context.Context, m experiment.Metric, cell int16) (CellQuantile, error) {
-	return s.r.Sums[m.Key].Quantiles[cell], nil
+func (s recordedSource) Quantile(_ context.Context, m experiment.Metric, cell int16, currency string) (CellQuantile, error) {
+	return s.r.Sums[m.Key].quantilesIn(currency)[cell], nil
 }
 
 func (s recordedSource) NeverReceived(_ context.Context, m experiment.Metric) (string, error) {

@@ -14,10 +14,10 @@ import (
 // robustFunc runs the test that decides a verdict, and computes intervals at significance level alpha.
 type robustFunc func(alpha float64) (robust.Result, error)
 
-// addRobustTest sets the test that decides the verdict of a comparison of rates, means or ratios. cuped has the CUPED-adjusted
+// addRobustTest sets the test that decides the verdict of a comparison of rates, means or ratios. cuped has the adjusted
 // test of each stratum, or is nil.
 func addRobustTest(t *testSpec, metricMethod method, m experiment.Metric, strata []robust.Stratum[sums], cuped []stats.AdjustedTest) {
-	isPlainRate := m.Kind.Traits().Share && len(strata) == 1
+	isPlainRate := m.Kind.Traits().Share && len(strata) == 1 && cuped == nil
 	means := make([]robust.Stratum[robust.Mean], len(strata))
 	var effective [2]float64
 	for i, s := range strata {
@@ -121,8 +121,14 @@ func (t testSpec) explainShortage() string {
 	return ""
 }
 
-// estimateOf returns the unadjusted difference of a comparison, with the standard error that its tests imply.
-func (d *Design) estimateOf(c content.Comparison) stats.Estimate {
+// estimateOf returns the difference of a comparison, with the standard error that its tests imply. The difference includes the automatic
+// adjustment, but not that of baseline_days.
+func (d *Design) estimateOf(measured *content.Comparison) stats.Estimate {
+	c := *measured
+	if d.tests[measured].isRegressed {
+		c.Difference = c.Adjusted.Difference
+		c.Statistic = figure.Of(2 * zFromP(d.e.Alpha()) * c.Difference.Estimate.Value / (c.Difference.Interval.High - c.Difference.Interval.Low))
+	}
 	e, z := stats.Estimate{Value: c.Difference.Estimate}, math.Abs(c.Statistic.Value)
 	if textbook := textbookP(c); c.RobustP.Value > max(textbook.Value, minP) && textbook.Defined {
 		z *= zFromP(c.RobustP.Value) / zFromP(textbook.Value)

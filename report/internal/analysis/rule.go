@@ -12,8 +12,8 @@ import (
 // level is the same for all experiments.
 const QuantileAlpha = 0.05
 
-// TunedUnits is the sample size for which always-valid intervals are optimized, unless the experiment specifies its
-// expected size.
+// TunedUnits is the sample size for which always-valid intervals are optimized in a run that release 0.5 or an earlier
+// release started, unless the experiment specifies its expected size.
 const TunedUnits = 5000
 
 // rule is a decision rule. It converts a nominal (fixed-horizon) test into a test that is valid for a particular way of

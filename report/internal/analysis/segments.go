@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/report/content"
@@ -13,6 +14,9 @@ import (
 
 // UnknownProperty begins the reason for refusing a breakdown by a property that no unit has.
 const UnknownProperty = "no event of the exposed units has the property"
+
+// ValueSeparator separates the values of a segment in a breakdown by two dimensions.
+const ValueSeparator = "\x1f"
 
 // MaxSegments is the maximum number of segments in a breakdown.
 const MaxSegments = 20
@@ -88,6 +92,8 @@ func (d *Design) measureSegments(ctx context.Context, s Source, property string,
 		next := content.Segment{Segment: f.Values[0], Treatments: d.countTreatments(counts)}
 		if values := len(f.Values) + f.Unlisted; values > 1 {
 			next.Segment, next.Others = "", values
+		} else if parts := strings.Split(next.Segment, ValueSeparator); strings.Contains(property, ",") {
+			next.Segment, next.Values = content.NameSegment(parts), parts
 		}
 		if next.Metrics, err = d.measureAll(ctx, s, d.arms(s.Strata(), counts)); err != nil {
 			return nil, err
@@ -135,7 +141,7 @@ func segmentEffects(d *Design, r content.Report, metricIndex, treatmentIndex int
 			continue
 		}
 		if c := results[treatmentIndex].Comparison; c.Withheld != content.NotYet && d.tests[c].explainShortage() == "" {
-			effects, units = append(effects, d.estimateOf(*c)), units+d.tests[c].units
+			effects, units = append(effects, d.estimateOf(c)), units+d.tests[c].units
 		}
 	}
 	return effects, units

@@ -49,8 +49,8 @@ type metricSource interface {
 	Caps(ctx context.Context, m experiment.Metric, exposed int64) (Caps, error)
 	// Sums adds up a metric by treatment and currency.
 	Sums(ctx context.Context, m experiment.Metric, caps Caps) ([]SumsRow, error)
-	// Quantile returns m's quantile in a cell.
-	Quantile(ctx context.Context, m experiment.Metric, cell int16) (CellQuantile, error)
+	// Quantile returns m's quantile in a cell. currency is empty unless m measures money.
+	Quantile(ctx context.Context, m experiment.Metric, cell int16, currency string) (CellQuantile, error)
 }
 
 // causeSource explains why a metric is empty.
@@ -96,6 +96,8 @@ type SumsRow struct {
 	// Volume is the sum of the absolute counted values. Unsigned is the part of Volume that came from browser clients
 	// without a signed user token.
 	Volume, Unsigned float64
+
+	History HistorySums `json:",omitzero"` // empty unless the run adjusts the metric automatically
 }
 
 // CurrencyCode returns the row's currency, or "" if the row is not monetary.

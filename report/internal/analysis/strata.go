@@ -171,6 +171,9 @@ func (w *stratifiedSums) compareWithControl(arm int) testSpec {
 		units: treatment + control, minArmUnits: min(treatment, control), inAllStrata: len(strata) == len(w.sharedStrata(w.control)),
 		values: [2]stats.Number{both.Control.Value, both.Treatment.Value}, information: information,
 	}
+	shared := w.sharedSums(arm)
+	spec.isRegressed = isRegressed(w.metric, shared)
+	adjust := w.chooseAdjustment(spec.isRegressed)
 	spec.test = func(alpha float64) (*content.Comparison, error) {
 		t, err := stats.Stratified(strata, alpha)
 		if err != nil {
@@ -183,48 +186,73 @@ func (w *stratifiedSums) compareWithControl(arm int) testSpec {
 			Test: content.TestStratifiedZ, Difference: t.Difference, Lift: t.Lift, Statistic: t.T, P: t.P,
 			Stratified: &content.Stratified{Periods: len(strata), Control: t.Control.Value},
 		}
-		if w.metric.BaselineDays != 0 {
-			c.Adjusted, err = w.adjustWithCUPED(arm, t.SE, alpha)
+		if adjust != nil {
+			c.Adjusted, err = w.adjustStrata(adjust, arm, t.SE, alpha)
 		}
 		return c, err
 	}
-	w.addRobustTest(&spec, arm)
+	w.addRobustTest(&spec, shared, adjust)
 	return spec
 }
 
-// addRobustTest sets the test that decides the verdict of a treatment.
-func (w *stratifiedSums) addRobustTest(spec *testSpec, arm int) {
-	var strata []robust.Stratum[sums]
-	var cuped []stats.AdjustedTest
+// sharedSums returns the sums of the control and a treatment in each stratum in which both can be compared.
+func (w *stratifiedSums) sharedSums(arm int) (strata []robust.Stratum[sums]) {
 	for _, s := range w.sharedStrata(arm) {
-		c, t := w.sums(s, w.control), w.sums(s, arm)
-		strata = append(strata, robust.Stratum[sums]{Weight: w.weights[s], Control: c, Treatment: t})
-		if w.metric.BaselineDays != 0 {
-			tests, err := stats.Adjusted(cupedInputs(c, t), experiment.DefaultAlpha)
-			if err != nil {
-				return // spec.test returns the same error
-			}
-			cuped = append(cuped, tests[0])
-		}
+		strata = append(strata, robust.Stratum[sums]{Weight: w.weights[s], Control: w.sums(s, w.control), Treatment: w.sums(s, arm)})
 	}
-	if w.metric.Kind.Traits().Quantile {
-		useDistributions(spec, strata)
-	} else {
-		addRobustTest(spec, w.method, w.metric, strata, cuped)
-	}
+	return strata
 }
 
-// adjustWithCUPED returns the stratified effect of a treatment, with CUPED applied within each stratum. unadjustedSE is
-// the standard error without CUPED.
-func (w *stratifiedSums) adjustWithCUPED(arm int, unadjustedSE stats.Number, alpha float64) (*content.Adjusted, error) {
+// adjustFunc returns the adjusted test of a treatment within one stratum.
+type adjustFunc func(control, treatment sums, alpha float64) (stats.AdjustedTest, error)
+
+// chooseAdjustment returns nil for a comparison without an adjustment.
+func (w *stratifiedSums) chooseAdjustment(isRegressed bool) adjustFunc {
+	switch {
+	case isRegressed:
+		return func(c, t sums, alpha float64) (stats.AdjustedTest, error) {
+			return w.method.testRegressed(c, t, alpha), nil
+		}
+	case w.metric.BaselineDays != 0:
+		return func(c, t sums, alpha float64) (stats.AdjustedTest, error) {
+			tests, err := stats.Adjusted(cupedInputs(c, t), alpha)
+			if err != nil {
+				return stats.AdjustedTest{}, err
+			}
+			return tests[0], nil
+		}
+	}
+	return nil
+}
+
+// addRobustTest sets the test that decides the verdict of a treatment. adjust may be nil.
+func (w *stratifiedSums) addRobustTest(spec *testSpec, strata []robust.Stratum[sums], adjust adjustFunc) {
+	if w.metric.Kind.Traits().Quantile {
+		useDistributions(spec, strata)
+		return
+	}
+	var adjusted []stats.AdjustedTest
+	for i := 0; adjust != nil && i < len(strata); i++ {
+		test, err := adjust(strata[i].Control, strata[i].Treatment, experiment.DefaultAlpha)
+		if err != nil {
+			return // spec.test returns the same error
+		}
+		adjusted = append(adjusted, test)
+	}
+	addRobustTest(spec, w.method, w.metric, strata, adjusted)
+}
+
+// adjustStrata returns the stratified effect of a treatment, with the adjustment applied within each stratum. unadjustedSE is
+// the standard error without the adjustment.
+func (w *stratifiedSums) adjustStrata(adjust adjustFunc, arm int, unadjustedSE stats.Number, alpha float64) (*content.Adjusted, error) {
 	var strata []stats.Stratum
 	for _, s := range w.sharedStrata(arm) {
-		tests, err := stats.Adjusted(cupedInputs(w.sums(s, w.control), w.sums(s, arm)), alpha)
+		test, err := adjust(w.sums(s, w.control), w.sums(s, arm), alpha)
 		if err != nil {
 			return nil, err
 		}
-		stratum, seRatio := w.stratum(s, arm), math.Sqrt(1-tests[0].Reduction.Value)
-		stratum.Treatment.Value = figure.Of(stratum.Control.Value.Value + tests[0].Difference.Estimate.Value)
+		stratum, seRatio := w.stratum(s, arm), math.Sqrt(1-test.Reduction.Value)
+		stratum.Treatment.Value = figure.Of(stratum.Control.Value.Value + test.Difference.Estimate.Value)
 		stratum.Control.SE.Value, stratum.Treatment.SE.Value = seRatio*stratum.Control.SE.Value, seRatio*stratum.Treatment.SE.Value
 		strata = append(strata, stratum)
 	}

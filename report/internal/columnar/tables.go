@@ -16,7 +16,7 @@ import (
 )
 
 // format is the version of the copy's tables. A copy with another version, or with another number of event fields, is rebuilt.
-const format = 3
+const format = 4
 
 type column struct {
 	name string
@@ -61,7 +61,7 @@ func tables() []table {
 	return []table{
 		{name: "event", source: 'e', keyColumns: 1, columns: listEventColumns()},
 		{name: "assignment", source: 'a', keyColumns: 2, columns: []column{
-			unit, run, {"treatment", engine.Integer}, {"version", engine.Integer}, {"assigned_at", engine.Time}, imported,
+			unit, run, {"treatment", engine.Integer}, {"version", engine.Integer}, {"assigned_at", engine.Time}, imported, {"attributes", engine.Properties},
 		}},
 		{name: "exposure", source: 'x', keyColumns: 2, columns: []column{unit, run, {"exposed_at", engine.Time}, imported}},
 		{name: "assignment_conflict", source: 'c', keyColumns: 2, columns: []column{unit, run, imported}},

@@ -27,7 +27,7 @@ func addsSQL(kind experiment.MetricTraits, event string) string {
 func (s Scope) forKind(kind experiment.MetricTraits, event string) Scope {
 	exactOnEngine := []string{
 		addsNothingSQL, addsOneSQL, addsValueSQL,
-		`(stands AND NOT cancelled)::int::numeric`, `items_total::numeric - coalesce(discounts, 0)`, `coalesce(discounts, 0)::numeric`,
+		`(stands AND NOT cancelled)::int::numeric`, `items_total::numeric - coalesce(discounts, 0)`, `coalesce(discounts, 0)::numeric`, `is_new::int::numeric`,
 	}
 	if !slices.Contains(exactOnEngine, addsSQL(kind, event)) {
 		s.View = s.OnPostgreSQL()

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/report/internal/analysis"
 )
 
 // Bounds exposes the limits of a Scope to code that generates the equivalent queries in another SQL dialect. A nil time
@@ -31,9 +32,10 @@ type EventFilter struct {
 	Kind          experiment.MetricTraits
 	Event         string
 	Where         *experiment.Conditions
-	AllowsMissing bool // an event that lacks a property of Where still matches
-	IsBaseline    bool // orders count as they were at the exposure, and only the ID of the first exposure counts
-	SkipUnsigned  bool // exclude events from browser clients without a signed user token
+	AllowsMissing bool          // an event that lacks a property of Where still matches
+	IsBaseline    bool          // orders count as they were at the exposure, and only the ID of the first exposure counts
+	CutoffOffset  time.Duration // moves that cutoff for orders away from the exposure
+	SkipUnsigned  bool          // exclude events from browser clients without a signed user token
 
 	From, To           time.Duration // the window in which events count
 	HasEnd             bool          // the window ends at To; if false, the window has no end
@@ -46,13 +48,41 @@ type EventFilter struct {
 // EventFilters returns the event filters for a metric's primary value, and for its secondary value if it has one. The
 // secondary value is the denominator of a ratio or the CUPED covariate.
 func EventFilters(s Scope, m experiment.Metric) (primary, secondary EventFilter) {
-	export := func(c eventFilter, kind experiment.MetricTraits) EventFilter {
-		lookback, hasLookback := c.lookback()
-		return EventFilter{
-			Kind: kind, Event: c.event, Where: c.where, AllowsMissing: c.allowsMissing, IsBaseline: c.isBaseline,
-			SkipUnsigned: c.skipUnsigned, Lookback: lookback, HasLookback: hasLookback,
-			From: c.from, To: c.to, HasEnd: c.hasEnd, ReportsEarlyEvents: c.statusBeforeWindow == "before", MaturesAfter: c.maturesAfter,
-		}
+	return exportFilter(s.filterFor(m), m.Kind.Traits()), exportFilter(secondaryFilter(s, m))
+}
+
+// HistoryFilters returns the filters for the events from which a metric's covariates come: one for its own events, and one for the other events
+// of a ratio's denominator. The result is empty if the run does not adjust m. Events before since do not count.
+func HistoryFilters(s Scope, m experiment.Metric) (filters []EventFilter, since time.Time) {
+	if !s.usesHistory(m) {
+		return nil, since
 	}
-	return export(s.filterFor(m), m.Kind.Traits()), export(secondaryFilter(s, m))
+	all := []eventFilter{s.filterFor(m)}
+	if m.Per != "" && !analysis.IsAverage(m) {
+		denominator, _ := secondaryFilter(s, m)
+		all = append(all, denominator)
+	}
+	for _, c := range all {
+		kind := experiment.MetricMean
+		if c.event == experiment.EventPurchase {
+			kind = experiment.MetricSales
+		}
+		filters = append(filters, exportFilter(s.beforeExposure(c), kind.Traits()))
+	}
+	return filters, s.method.HistorySince
+}
+
+// Unadjusted returns a copy of s whose sums have no covariates.
+func (s Scope) Unadjusted() Scope {
+	s.method.IsAdjusted = false
+	return s
+}
+
+func exportFilter(c eventFilter, kind experiment.MetricTraits) EventFilter {
+	lookback, hasLookback := c.lookback()
+	return EventFilter{
+		Kind: kind, Event: c.event, Where: c.where, AllowsMissing: c.allowsMissing, IsBaseline: c.isBaseline, CutoffOffset: c.cutoffOffset,
+		SkipUnsigned: c.skipUnsigned, Lookback: lookback, HasLookback: hasLookback,
+		From: c.from, To: c.to, HasEnd: c.hasEnd, ReportsEarlyEvents: c.statusBeforeWindow == "before", MaturesAfter: c.maturesAfter,
+	}
 }

@@ -29,7 +29,7 @@ func (s Scope) sample(exposed int64, size uint64) Scope {
 // Check runs analysis.Check on a sample of the run's exposed units. If events have been archived, a pre-exposure alarm
 // that was stored before the archiving still applies.
 func (s Scope) Check(ctx context.Context, e experiment.Experiment, exposed int64) (*content.Checks, error) {
-	s = s.sample(exposed, checkedUnits)
+	s = s.sample(exposed, checkedUnits).Unadjusted()
 	checks, err := analysis.Check(ctx, s, e)
 	if err != nil {
 		return nil, fmt.Errorf("cannot check for pre-exposure bias and interactions: %w", err)

@@ -39,7 +39,7 @@ func (s Scope) withFixedPoint(ctx context.Context, m experiment.Metric) (Scope, 
 	if s.fixed = (fixedPoint{}); s.duck == nil || !kind.NeedsValue && !kind.Money || kind.Quantile {
 		return s, nil
 	}
-	m.Per = "" // A denominator is a count.
+	m.Per, m.PerFilter = "", "" // A denominator is a count.
 	q, scale := s.query(), `0`
 	if kind.NeedsValue {
 		scale = `scale`
@@ -121,4 +121,40 @@ func parseSum(text string) (*big.Rat, error) {
 func FormatDecimal(r *big.Rat) string {
 	digits, _ := r.FloatPrec()
 	return r.FloatString(digits)
+}
+
+// SumList adds up lists of numbers exactly, element by element.
+type SumList []*big.Rat
+
+// Add adds n times factor to the element i. The elements must first be added in their order. Add overwrites n.
+func (l *SumList) Add(i int, n, factor *big.Rat) {
+	if i == len(*l) {
+		*l = append(*l, new(big.Rat))
+	}
+	if n.Sign() != 0 {
+		(*l)[i].Add((*l)[i], n.Mul(n, factor))
+	}
+}
+
+// addText adds the results of sumSQL, which commas separate.
+func (l *SumList) addText(list string, factor *big.Rat) error {
+	if list == "" {
+		return nil
+	}
+	for i, text := range strings.Split(list, ",") {
+		n, err := parseSum(text)
+		if err != nil {
+			return err
+		}
+		l.Add(i, n, factor)
+	}
+	return nil
+}
+
+// Format prints all digits of each sum.
+func (l *SumList) Format() (texts []string) {
+	for _, n := range *l {
+		texts = append(texts, FormatDecimal(n))
+	}
+	return texts
 }

@@ -23,7 +23,8 @@ func firstAssignmentsSQL(q *Query, s Scope, condition string) string {
 // withoutRegrouping returns a copy of s whose unitsSQL for m does not group the events again, if all counted events are alike. Each
 // unit then has one group of counted events already. Its other groups become rows with the value 0, which only add to the tallies.
 func (s Scope) withoutRegrouping(ctx context.Context, m experiment.Metric) (Scope, error) {
-	if s.duck == nil || m.Event == experiment.EventPurchase || m.Kind.Traits().Steps || analysis.HasSecondaryValue(m) && m.Per != m.Event {
+	kind, hasOtherEvents := m.Kind.Traits(), analysis.HasSecondaryValue(m) && !analysis.IsAverage(m)
+	if s.duck == nil || m.Event == experiment.EventPurchase || kind.Steps || kind.Distinct != 0 || hasOtherEvents {
 		return s, nil
 	}
 	q := s.query()

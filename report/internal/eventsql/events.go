@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/eventfilter"
 	"github.com/xpd-platform/xpd/report/content"
 	"github.com/xpd-platform/xpd/report/internal/analysis"
 )
@@ -16,9 +17,10 @@ import (
 type eventFilter struct {
 	event              string // event type; empty means any
 	where              *experiment.Conditions
-	allowsMissing      bool          // an event that lacks a property of where still matches
-	from               time.Duration // start of the window, relative to the exposure; may be negative
-	to                 time.Duration // end of the window, if hasEnd is set
+	rule               *eventfilter.Filter // a further condition, or nil
+	allowsMissing      bool                // an event that lacks a property of where or rule still matches
+	from               time.Duration       // start of the window, relative to the exposure; may be negative
+	to                 time.Duration       // end of the window, if hasEnd is set
 	hasEnd             bool
 	statusBeforeWindow string        // the status of events before from: "before" (reported as before the exposure) or "outside" (ignored)
 	maturesAfter       time.Duration // a unit counts only this long after its exposure
@@ -26,7 +28,11 @@ type eventFilter struct {
 	// A baseline counts orders as they were at the exposure, and only the events of the exposed ID. A treatment can cause later changes of
 	// orders, and the sign-ins that bring the history of other IDs.
 	isBaseline   bool
-	skipUnsigned bool // exclude events from browser clients without a signed user token
+	cutoffOffset time.Duration // moves that cutoff for orders away from the exposure
+	skipUnsigned bool          // exclude events from browser clients without a signed user token
+
+	property string // if set, this property replaces the event's value
+	distinct experiment.Distinction
 }
 
 // lookback returns the time, relative to the exposure, from which events are read. Without this limit, counting the events before the
@@ -90,6 +96,7 @@ func completedDaysSQL(q *Query, s Scope, exposed string) string {
 // filterFor returns the filter for the events that m counts. A funnel has its own filters; see stepsSQL.
 func (s Scope) filterFor(m experiment.Metric) eventFilter {
 	c := eventFilter{event: m.Event, where: m.Where, from: -s.tolerance, statusBeforeWindow: "before", skipUnsigned: m.SkipUnsigned}
+	c.rule, c.property, c.distinct = parseRule(m.Filter), m.Property, m.Kind.Traits().Distinct
 	if w := m.Window; w != nil {
 		c.to, c.hasEnd = analysis.Hours(w.ToHours), true
 		if s.day == 0 { // Otherwise periodSQL decides for each day.
@@ -137,6 +144,9 @@ func exposedEventsSQL(q *Query, s Scope, c eventFilter, columns string) string {
 	if c.where != nil {
 		sql += ` AND ` + c.propertiesSQL(q)
 	}
+	if c.rule != nil {
+		sql += ` AND ` + c.ruleSQL(q, q.propertyOrNullSQL)
+	}
 	if s.asOf != nil {
 		sql += ` AND e.received_at <= ` + q.Arg(*s.asOf, "timestamptz")
 	}
@@ -145,10 +155,16 @@ func exposedEventsSQL(q *Query, s Scope, c eventFilter, columns string) string {
 
 // timedEventsSQL selects the events of a type other than purchase. The column timing is the status that follows from the time alone.
 func timedEventsSQL(q *Query, s Scope, c eventFilter) string {
-	return `
-		SELECT *, CASE WHEN late THEN 'after' ` + c.windowSQL(q, `occurred_at`) + ` ELSE 'counts' END AS timing,
-			` + valueAboveSQL(experiment.MaxValue) + ` AS too_large, ` + periodSQL(q, s, c, `occurred_at`) + ` AS period
-		FROM (` + exposedEventsSQL(q, s, c, `, e.value, `+q.decimalColumnsSQL()) + `) seen`
+	var events string
+	if c.property == "" {
+		events = exposedEventsSQL(q, s, c, `, e.value, `+q.decimalColumnsSQL())
+	} else {
+		events = c.withPropertyValueSQL(q, exposedEventsSQL(q, s, c, `, `+q.propertyOrNullSQL(c.property)+` AS property`))
+	}
+	return c.markNewSQL(q, s, `timing = 'counts'`, `occurred_at`, `
+		SELECT *, CASE WHEN late THEN 'after' `+c.windowSQL(q, `occurred_at`)+` ELSE 'counts' END AS timing,
+			`+valueAboveSQL(experiment.MaxValue)+` AS too_large, `+periodSQL(q, s, c, `occurred_at`)+` AS period
+		FROM (`+events+`) seen`)
 }
 
 // classifiedEventsSQL selects the events of the exposed units, in groups that count in the same way. Each row has the number of

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/eventfilter"
 	"github.com/xpd-platform/xpd/internal/property"
 	"github.com/xpd-platform/xpd/internal/words"
 )
@@ -21,8 +22,11 @@ const (
 
 // ExplainFilter implements analysis.Source.
 func (s Scope) ExplainFilter(ctx context.Context, m experiment.Metric) (string, error) {
+	if text, err := s.explainRules(ctx, m); text != "" || err != nil || m.Where == nil || len(*m.Where) == 0 {
+		return text, err
+	}
 	types := []string{m.Event}
-	if m.Per != "" {
+	if m.Per != "" && m.PerFilter == "" {
 		types = append(types, m.Per)
 	}
 	if m.Steps != nil {
@@ -38,6 +42,43 @@ func (s Scope) ExplainFilter(ctx context.Context, m experiment.Metric) (string, 
 		}
 	}
 	return "", nil
+}
+
+// explainRules returns why one of m's rules excludes all events of its type, or why no event has the property whose distinct values m counts.
+func (s Scope) explainRules(ctx context.Context, m experiment.Metric) (string, error) {
+	filters := m.Filters()
+	if m.Kind.Traits().Distinct == experiment.DistinctProperty {
+		filters = append(filters, experiment.MetricFilter{Event: m.Event, Rule: strconv.Quote(m.Property) + " in attributes"})
+	}
+	for _, f := range filters {
+		if _, err := eventfilter.Parse(f.Rule); err != nil {
+			return fmt.Sprintf("This version of xpd cannot read its %s: %v.", f.Field, err), nil
+		}
+		c := filterCheck{scope: s, events: eventFilter{event: f.Event, from: -s.tolerance, skipUnsigned: m.SkipUnsigned}}
+		if text, err := c.explainRule(ctx, f.Rule); text != "" || err != nil {
+			return text, err
+		}
+	}
+	return "", nil
+}
+
+// explainRule returns why a rule excludes all of the events, or "" if it does not.
+func (c filterCheck) explainRule(ctx context.Context, rule string) (string, error) {
+	q, filter := c.scope.query(), eventFilter{rule: parseRule(rule)}
+	counts, err := collectOne[matchCounts](ctx, q, "count the events that match the filter", `
+SELECT count(*) AS events, count(*) FILTER (WHERE `+filter.ruleSQL(q, q.propertyOrNullSQL)+`) AS matching`+c.fromSQL(q))
+	if err != nil || counts.Events == 0 || counts.Matching > 0 {
+		return "", err
+	}
+	text := fmt.Sprintf("The exposed units have %s, and none matches %s.", words.CountNoun(counts.Events, c.events.event+" event"), strings.Join(strings.Fields(rule), " "))
+	for _, name := range filter.listPrintedProperties() {
+		values, err := c.explainCondition(ctx, name)
+		if err != nil {
+			return "", err
+		}
+		text += " " + values
+	}
+	return text, nil
 }
 
 // filterCheck compares a filter with the events of one type that the exposed units had after their exposure.
@@ -99,8 +140,11 @@ func (c filterCheck) explainCondition(ctx context.Context, name string) (string,
 	if err != nil {
 		return "", err
 	}
-	if wanted := property.Format(c.where[name].Any()); len(values) > 0 {
+	if value, hasValue := c.where[name]; hasValue && len(values) > 0 {
+		wanted := property.Format(value.Any())
 		return fmt.Sprintf("The property %s is never %q; its values are %s.", name, wanted, quoteSimilar(wanted, values)), nil
+	} else if len(values) > 0 {
+		return fmt.Sprintf("The values of the property %s are %s.", name, quoteTexts(values)), nil
 	}
 	if isAttribute, err := IsAttribute(ctx, c.scope.View, name); isAttribute || err != nil {
 		return name + " is an attribute from a feed, and a filter reads only event properties; break the report down by " + name + " instead.", err
@@ -130,6 +174,11 @@ func quoteSimilar(wanted string, texts []string) string {
 		distances[text] = editDistance(strings.ToLower(wanted), strings.ToLower(text))
 	}
 	slices.SortStableFunc(texts, func(a, b string) int { return distances[a] - distances[b] })
+	return quoteTexts(texts)
+}
+
+// quoteTexts lists the first texts.
+func quoteTexts(texts []string) string {
 	var quoted []string
 	for _, text := range texts[:min(len(texts), maxShownTexts)] {
 		quoted = append(quoted, fmt.Sprintf("%.80q", text))

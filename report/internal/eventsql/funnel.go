@@ -33,7 +33,7 @@ func lastStepTalliesSQL(q *Query, s Scope, m experiment.Metric) string {
 }
 
 // stepsSQL selects each step that a unit reached, and when. A step uses the first event of its type that is not earlier
-// than the previous step and was not used for another step. The metric's filter applies to the last step only. The
+// than the previous step and was not used for another step. The metric's where and filter apply to the last step. The
 // column entered is the time from which the step counts. Within the query, began is the time of the first step, and used lists
 // the IDs of the events that earlier steps have taken.
 //
@@ -51,8 +51,8 @@ func stepsSQL(q *Query, s Scope, m experiment.Metric) string {
 	steps := analysis.StepsOf(m)
 	for i, event := range steps {
 		c := eventFilter{event: event, from: -s.tolerance, statusBeforeWindow: "before", skipUnsigned: m.SkipUnsigned}
-		if i == len(steps)-1 {
-			c.where = m.Where
+		if c.rule = parseRule(m.StepFilter(i)); i == len(steps)-1 {
+			c.where, c.rule = m.Where, parseRule(m.Filter)
 		}
 		used, unused := `NULL::uuid[]`, ""
 		if slices.Contains(steps[i+1:], event) {

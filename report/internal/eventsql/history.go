@@ -18,7 +18,7 @@ func cumulativeTotalsSQL(q *Query, s Scope, m experiment.Metric) string {
 	trailingColumns := eachTally(`0 AS @`) + `, 0 AS volume, 0 AS unsigned, period AS begins, lead(period) OVER past AS ends`
 	if m.Kind.Traits().Steps {
 		return `
-	SELECT treatment, step::text AS currency, true AS acted, 1::bigint AS counted, 0::numeric AS value, ` + trailingColumns + `
+	SELECT unit_key, treatment, step::text AS currency, true AS acted, 1::bigint AS counted, 0::numeric AS value, ` + trailingColumns + `
 	FROM (SELECT *, ` + bucketSQL(q, `entered`, s.periodStarts, "timestamptz") + ` AS period FROM (` + stepsSQL(q, s, m) + `) taken) taken
 	WINDOW past AS (PARTITION BY unit_key, treatment ORDER BY step)`
 	}
@@ -41,7 +41,7 @@ func cumulativeTotalsSQL(q *Query, s Scope, m experiment.Metric) string {
 		cumulativeColumns += `sum(pair) OVER past AS pair, `
 	}
 	return `
-	SELECT treatment, currency, bool_or(acted) OVER past AS acted, sum(counted) OVER past AS counted, sum(value) OVER past AS value,
+	SELECT unit_key, treatment, currency, bool_or(acted) OVER past AS acted, sum(counted) OVER past AS counted, sum(value) OVER past AS value,
 		` + cumulativeColumns + trailingColumns + `
 	FROM (
 		SELECT unit_key, treatment, currency, period, bool_or(acted) AS acted,
@@ -67,7 +67,7 @@ func (s Scope) SumsSoFar(ctx context.Context, m experiment.Metric, caps analysis
 	SELECT *, CASE sign WHEN 1 THEN begins ELSE ends END AS period
 	FROM (` + cumulativeTotalsSQL(q, s, m) + `) did, (VALUES (1), (-1)) change (sign)
 	WHERE (sign = 1 OR ends IS NOT NULL) AND begins IS DISTINCT FROM ends`
-	rows, err := s.readSums(ctx, q, sumsSQL(q, s, changes, m, caps, "period, sign, "))
+	rows, err := s.readAdjustableSums(ctx, q, changes, m, caps, "period, sign, ")
 	if err != nil {
 		return nil, err
 	}

@@ -62,7 +62,9 @@ func (s Scope) hasCutoff() bool { return s.until != nil || s.endsAtExposure }
 
 // isAfterCutoffSQL returns the condition that a time is after the last time that the scope counts.
 func isAfterCutoffSQL(q *Query, s Scope, at string) string {
-	if s.endsAtExposure {
+	if s.endsAtExposure && s.cutoffOffset != 0 {
+		return at + ` > exposed + ` + q.Arg(s.cutoffOffset, "interval")
+	} else if s.endsAtExposure {
 		return at + ` > exposed`
 	} else if s.until == nil {
 		return `false`
@@ -192,45 +194,19 @@ func purchasesSQL(q *Query, s Scope, c eventFilter, kind experiment.MetricTraits
 // classifiedEventsSQL, 'stray' marks a refund whose order is unknown, and 'corrected' marks an event that another event
 // of the order supersedes.
 func classifiedPurchasesSQL(q *Query, s Scope, c eventFilter, kind experiment.MetricTraits) string {
-	s.endsAtExposure = c.isBaseline
-	columns := []string{``, orderColumnsSQL, `e.value`, q.decimalColumnsSQL()}
-	names := c.listProperties()
-	for i, name := range names {
-		one := c
-		one.where = &experiment.Conditions{name: (*c.where)[name]}
-		columns = append(columns, fmt.Sprintf(`%s AS tells%d, %s AS matches%[2]d`, q.hasAnyPropertySQL([]string{name}), i, one.propertiesSQL(q)))
+	s.endsAtExposure, s.cutoffOffset = c.isBaseline, c.cutoffOffset
+	columns, outOfRange := []string{``, orderColumnsSQL}, `false`
+	if c.property == "" {
+		columns, outOfRange = append(columns, `e.value`, q.decimalColumnsSQL()), outOfRangeSQL(kind)
 	}
-	c.where = nil
-	purchases := resolveOrdersSQL(q, s, `SELECT *, `+outOfRangeSQL(kind)+` AS out_of_range FROM `+q.shared(exposedEventsSQL(q, s, c, strings.Join(columns, `, `)))+` e`)
-	if len(names) > 0 {
-		purchases = filterOrdersSQL(q, purchases, len(names))
-	}
-	return `
-		SELECT *, CASE WHEN is_late OR ` + isAfterCutoffSQL(q, s, `placed_at`) + ` THEN 'after' WHEN out_of_range THEN 'out of range'
-			WHEN placed_at IS NULL THEN 'stray' ` + c.windowSQL(q, `placed_at`) + `
+	all := c
+	all.where, all.rule = nil, nil
+	columns = append(columns, c.orderPropertyColumnsSQL(q)...)
+	purchases := resolveOrdersSQL(q, s, `SELECT *, `+outOfRange+` AS out_of_range FROM `+q.shared(exposedEventsSQL(q, s, all, strings.Join(columns, `, `)))+` e`)
+	return c.markNewSQL(q, s, `fate = 'counts' AND stands AND NOT cancelled`, `placed_at`, `
+		SELECT *, CASE WHEN is_late OR `+isAfterCutoffSQL(q, s, `placed_at`)+` THEN 'after' WHEN out_of_range THEN 'out of range'
+			WHEN placed_at IS NULL THEN 'stray' `+c.windowSQL(q, `placed_at`)+`
 			WHEN overruled OR NOT (stands OR comes_off) THEN 'corrected' ELSE 'counts' END AS fate,
 			stands AND is_void AS cancelled
-		FROM ` + q.shared(purchases) + ` purchase`
-}
-
-// filterOrdersSQL keeps the orders that match a filter, with all of their purchase events, because a cancellation or
-// refund rarely repeats properties such as the device. Among the events that have a filtered property, the event
-// closest to the order's placement decides that property, so an order never matches two different values. Of an order's versions, only the last
-// can decide. For each of the properties, counted from 0, purchases must have columns such as tells0 (the event has the property) and
-// matches0 (the event's value matches).
-func filterOrdersSQL(q *Query, purchases string, properties int) string {
-	isIgnored := `((sent_first OR NOT distrusted) AND NOT (superseded AND ` + isVersionSQL() + `)) IS NOT TRUE`
-	distance := q.microsecondsSQL(q.differenceSQL(`occurred_at`, `coalesce(placed_at, occurred_at)`))
-	matches := make([]string, properties)
-	for i := range matches {
-		matches[i] = fmt.Sprintf(`first_value(matches%d) OVER (
-				PARTITION BY %s
-				ORDER BY %s, tells%[1]d IS NOT TRUE, superseded, abs(%[4]s), sequence_at, id)`, i, orderAtCutoffSQL, isIgnored, distance)
-	}
-	return `
-		SELECT * FROM (
-			SELECT *, ` + strings.Join(matches, ` AND `) + ` AS chosen
-			FROM (` + purchases + `) told
-		) told
-		WHERE chosen`
+		FROM `+q.shared(c.filterOrdersSQL(q, purchases))+` purchase`)
 }

@@ -16,6 +16,12 @@ import (
 // identifies one treatment within one stratum (see analysis.CellsPerStratum).
 func valuesSQL(q *Query, s Scope, m experiment.Metric, treatment int16) string {
 	c := s.filterFor(m)
+	inCell := `treatment % ` + strconv.Itoa(cellsPerSegment) + ` = ` + q.Arg(treatment, "smallint") + inSegmentSQL(q, s)
+	if m.Kind.Traits().Money {
+		return `
+	SELECT unit_key, NULL::text AS currency, value FROM ` + q.shared(orderTotalsSQL(q, s, m)) + ` counted
+	WHERE currency = ` + q.Arg(s.currency, "text") + ` AND ` + inCell
+	}
 	var events string
 	if c.event == experiment.EventPurchase {
 		events = `(` + classifiedPurchasesSQL(q, s, c, m.Kind.Traits()) + `) act WHERE fate = 'counts' AND NOT is_void`
@@ -28,12 +34,24 @@ func valuesSQL(q *Query, s Scope, m experiment.Metric, treatment int16) string {
 	}
 	return `
 	SELECT unit_key, NULL::text AS currency, value FROM ` + q.shared(`SELECT unit_key, treatment, `+value+` AS value FROM `+events+` AND `+value+` IS NOT NULL`) + ` counted
-	WHERE treatment % ` + strconv.Itoa(cellsPerSegment) + ` = ` + q.Arg(treatment, "smallint") + inSegmentSQL(q, s)
+	WHERE ` + inCell
+}
+
+// orderTotalsSQL selects what each counted order adds to m, net of its refunds in the same currency.
+func orderTotalsSQL(q *Query, s Scope, m experiment.Metric) string {
+	kind := m.Kind.Traits()
+	return `
+		SELECT unit_key, treatment, currency::text AS currency, sum(` + addsSQL(kind, m.Event) + `)::float8 AS value
+		FROM (` + classifiedPurchasesSQL(q, s, s.filterFor(m), kind) + `) act
+		WHERE fate = 'counts' AND NOT is_void
+		GROUP BY treatment, currency, ` + orderKeySQL + `
+		HAVING bool_or(stands)`
 }
 
 // Quantile implements analysis.Source. The quantile is that of percentile_cont.
-func (s Scope) Quantile(ctx context.Context, m experiment.Metric, treatment int16) (analysis.CellQuantile, error) {
+func (s Scope) Quantile(ctx context.Context, m experiment.Metric, treatment int16, currency string) (analysis.CellQuantile, error) {
 	s = s.forKind(m.Kind.Traits(), m.Event)
+	s.currency = currency
 	q := s.query()
 	rank := `(` + q.Arg(m.Quantile, "float8") + ` * (total - 1)) + 1`
 	type neighbors struct {

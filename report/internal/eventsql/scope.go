@@ -86,9 +86,14 @@ type Scope struct {
 	maxKey      *[16]byte // restricts the scope to lower unit keys, for sampling; nil means all units
 	preExposure bool      // metrics count the events before exposure instead of after it
 	fixed       fixedPoint
-	isGrouped   bool // each unit has at most one row of counted events in a period; see withoutRegrouping
+	currency    string // of a quantile of money
+	isGrouped   bool   // each unit has at most one row of counted events in a period; see withoutRegrouping
 
-	endsAtExposure bool // each unit's exposure replaces until as the cutoff for its orders
+	method         experiment.RunMethod
+	keptAttributes []string // the attributes that the run's assignments may have
+
+	endsAtExposure bool          // each unit's exposure replaces until as the cutoff for its orders
+	cutoffOffset   time.Duration // added to the exposure for that cutoff
 
 	breakdown *breakdown // if set, the sums are also grouped by segment
 	segment   int        // restricts the scope to one segment of the breakdown, counted from 1; 0 means all units
@@ -103,7 +108,7 @@ type Scope struct {
 
 // NewScope returns the scope of a run's report with the given settings, as of now.
 func NewScope(v View, run experiment.Run, s content.Settings, now time.Time) Scope {
-	out := Scope{View: v, Run: run.ID, conflicting: s.Conflicting, tolerance: analysis.Tolerance(s), asOf: s.AsOf, Horizon: now, days: s.Days}
+	out := Scope{View: v, Run: run.ID, conflicting: s.Conflicting, tolerance: analysis.Tolerance(s), asOf: s.AsOf, Horizon: now, days: s.Days, method: run.Method}
 	if s.AsOf != nil {
 		if out.exposedUntil = s.AsOf; s.AsOf.Before(now) { // A future time closes no window.
 			out.Horizon = *s.AsOf

@@ -52,71 +52,49 @@ func inSegmentSQL(q *Query, s Scope) string {
 	return ` AND treatment - ` + q.Arg(s.segment*cellsPerSegment, "integer") + ` BETWEEN 0 AND ` + strconv.Itoa(cellsPerSegment-1)
 }
 
-// segmentsSQL selects each exposed unit's value of a property. It uses the last value before the exposure, which no
-// treatment can have changed, or else the first value after the exposure. If no event has the property, attributes from
-// feeds (scheduled imports) are used in the same way, including attributes that arrived after the run. The value is empty
-// for a unit that has neither.
-func segmentsSQL(q *Query, s Scope, property string, isAttribute bool) string {
-	values := eventOrAttributeSQL(q, s, isAttribute, func(s Scope) string { return nearestValuesSQL(q, s, property) })
-	return `SELECT unit_key, coalesce(value, '') AS value FROM (` + values + `) known`
-}
-
-// eventOrAttributeSQL selects for each counted unit the column value of a query on events. For a unit without a row, it runs the
-// same query on the attributes from feeds if isAttribute is set.
-func eventOrAttributeSQL(q *Query, s Scope, isAttribute bool, query func(Scope) string) string {
-	from := `
-	FROM (SELECT a.unit_key ` + fromExposedSQL(q, s) + `) unit
-	LEFT JOIN (` + query(s) + `
-	) found USING (unit_key)`
-	if !isAttribute {
-		return `SELECT unit_key, value` + from
+// segmentsSQL selects each exposed unit's value of the dimensions. The value of one dimension is empty for a unit that has none, and
+// analysis.ValueSeparator separates the values of two dimensions.
+func segmentsSQL(q *Query, s Scope, dimensions []dimension) string {
+	var values []string
+	from := `FROM (SELECT a.unit_key ` + fromExposedSQL(q, s) + `) unit`
+	for _, d := range dimensions {
+		value, joins := d.joinSQL(len(values), func(source valueSource) string { return source.values(q, s) })
+		values, from = append(values, `coalesce(`+value+`, `+q.Arg(d.fallback, "text")+`)`), from+joins
 	}
-	s.events, s.until = attributesAsEventsSQL, nil
-	return `SELECT unit_key, coalesce(found.value, fed.value) AS value` + from + ` LEFT JOIN (` + query(s) + `) fed USING (unit_key)`
+	value := values[0]
+	if len(values) > 1 {
+		value += ` || ` + q.Arg(analysis.ValueSeparator, "text") + ` || ` + values[1]
+	}
+	return `SELECT unit_key, ` + value + ` AS value ` + from
 }
 
-// attributesAsEventsSQL presents the stored attributes as if they were event properties, so that it can replace the event table.
-const attributesAsEventsSQL = `(SELECT unit_key, since AS occurred_at, since AS received_at, attributes AS properties,
-	NULL::smallint AS sender, NULL::text AS order_id, '' AS type FROM unit_attribute)`
-
-// nearestValuesSQL selects each unit's last value of a property before its exposure, or else the first value after it. DISTINCT ON
-// is slow in DuckDB, so the events are first reduced to one row for each value.
-func nearestValuesSQL(q *Query, s Scope, property string) string {
-	return `
-		SELECT DISTINCT ON (unit_key) unit_key, value
-		FROM (
-			SELECT unit_key, value, known_at > exposed AS is_after,
-				min(` + q.differenceSQL(`greatest(known_at, exposed)`, `least(known_at, exposed)`) + `) AS distance
-			FROM (` + propertyValuesSQL(q, s, property) + `) e
-			GROUP BY 1, 2, 3
-		) seen
-		ORDER BY unit_key, is_after, distance, value`
-}
-
-// CheckBreakdown counts, in a sample, the units that have a value of a property, and those whose value became known only
-// after the exposure. An event that a metric counts is treated as after the exposure, even if its timestamp is shortly before.
-func (s Scope) CheckBreakdown(ctx context.Context, e experiment.Experiment, property string, exposed int64) (*content.Breakdown, error) {
-	s = s.sample(exposed, timingUnits)
+// CheckBreakdown counts, in a sample, the units that have a value of a dimension, and those whose value became known only
+// after the exposure. Of two dimensions, it describes the one with more such units.
+func (s Scope) CheckBreakdown(ctx context.Context, e experiment.Experiment, by string, exposed int64) (*content.Breakdown, error) {
+	s = s.sample(exposed, timingUnits).Keeping(e)
 	var outcomes []string
 	for _, m := range analysis.MetricsOf(e) {
 		outcomes = append(outcomes, m.Event)
 	}
-	isAttribute, err := IsAttribute(ctx, s.View, property)
+	dimensions, err := s.findDimensions(ctx, by)
 	if err != nil {
 		return nil, err
 	}
-	q := s.query()
-	isKnownAfterwards := eventOrAttributeSQL(q, s, isAttribute, func(s Scope) string {
-		isOutcome := inSQL(q, `type`, outcomes, "text") + ` AND known_at >= exposed - ` + q.Arg(s.tolerance, "interval")
-		return `
-		SELECT unit_key, bool_and(known_at > exposed OR ` + isOutcome + `) AS value
-		FROM (` + propertyValuesSQL(q, s, property) + `) seen
-		GROUP BY unit_key`
-	})
-	out, err := collectOne[content.Breakdown](ctx, q, fmt.Sprintf("cannot check when the property %q became known", property), `
-SELECT count(*) AS units, count(value) AS known, count(*) FILTER (WHERE value) AS after_exposure FROM (`+isKnownAfterwards+`) timing`)
-	out.Property = property
-	return &out, err
+	var latest *content.Breakdown
+	for _, d := range dimensions {
+		q := s.query()
+		isLate, joins := d.joinSQL(0, func(source valueSource) string { return source.isLate(q, s, outcomes) })
+		out, err := collectOne[content.Breakdown](ctx, q, fmt.Sprintf("cannot check when the property %q became known", d.name), `
+SELECT count(*) AS units, count(value) AS known, count(*) FILTER (WHERE value) AS after_exposure
+FROM (SELECT `+isLate+` AS value FROM (SELECT a.unit_key `+fromExposedSQL(q, s)+`) unit`+joins+`) timing`)
+		if err != nil {
+			return nil, err
+		}
+		if out.Property = d.name; latest == nil || out.AfterExposure > latest.AfterExposure {
+			latest = &out
+		}
+	}
+	return latest, nil
 }
 
 // IsAttribute reports whether a feed has imported an attribute with the given name.
@@ -125,7 +103,7 @@ func IsAttribute(ctx context.Context, v View, name string) (is bool, err error) 
 	return is, err
 }
 
-// BrokenDownBy returns a copy of s that provides the segments of a property. It returns s if the property is empty.
+// BrokenDownBy returns a copy of s that provides the segments of the dimensions in content.Settings.By. It returns s if there is no dimension.
 func (s Scope) BrokenDownBy(ctx context.Context, property string) (Scope, error) {
 	if property == "" {
 		return s, nil
@@ -133,6 +111,9 @@ func (s Scope) BrokenDownBy(ctx context.Context, property string) (Scope, error)
 	b, err := s.readBreakdown(ctx, property)
 	if err == nil && b.countValues() > maxValues {
 		err = s.CheckValues(ctx, property)
+	}
+	if err == nil {
+		err = s.rejectUnknown(ctx, property)
 	}
 	if err != nil {
 		return s, fmt.Errorf("group the units by the property %q: %w", property, err)
@@ -168,7 +149,7 @@ func (s Scope) CheckValues(ctx context.Context, property string) error {
 	}
 	b, err := s.readBreakdown(ctx, property)
 	common := func(segment analysis.Segment) bool {
-		return segment.Values[0] != "" && 100*segment.Count >= len(s.Only)
+		return strings.Trim(segment.Values[0], analysis.ValueSeparator) != "" && 100*segment.Count >= len(s.Only)
 	}
 	if err == nil && b.countValues() > maxValues && !slices.ContainsFunc(b.segments, common) {
 		err = &experiment.InvalidError{Field: "by", Reason: fmt.Sprintf(
@@ -179,11 +160,11 @@ func (s Scope) CheckValues(ctx context.Context, property string) error {
 }
 
 func (s Scope) readBreakdown(ctx context.Context, property string) (*breakdown, error) {
-	isAttribute, err := IsAttribute(ctx, s.View, property)
+	dimensions, err := s.findDimensions(ctx, property)
 	if err != nil {
 		return nil, err
 	}
-	b := &breakdown{units: func(q *Query) string { return q.shared(segmentsSQL(q, s, property, isAttribute)) }}
+	b := &breakdown{units: func(q *Query) string { return q.shared(segmentsSQL(q, s, dimensions)) }}
 	if s.duck == nil {
 		if err := b.loadUnits(ctx, s.query()); err != nil {
 			return nil, err

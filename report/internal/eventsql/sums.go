@@ -23,7 +23,7 @@ func (s Scope) Sums(ctx context.Context, m experiment.Metric, caps analysis.Caps
 	if m.Kind.Traits().Steps && s.Totals == nil && !s.preExposure {
 		units += lastStepTalliesSQL(q, s, m)
 	}
-	rows, err := s.readSums(ctx, q, sumsSQL(q, s, units, m, caps, "period, "))
+	rows, err := s.readAdjustableSums(ctx, q, units, m, caps, "period, ")
 	if err != nil {
 		return nil, err
 	}
@@ -115,7 +115,7 @@ func (s Scope) unitSumSQL(amount, condition string) string {
 func metricEventsSQL(q *Query, s Scope, m experiment.Metric) (events, secondary string) {
 	events = classifiedEventsSQL(q, s, s.filterFor(m), m.Kind.Traits())
 	switch {
-	case m.Per == m.Event: // the numerator and the denominator use the same events
+	case analysis.IsAverage(m):
 		isItem := `fate = 'counts'` // The database then reuses the aggregate of the column counted.
 		if m.Event == experiment.EventPurchase {
 			isItem = `acted`
@@ -141,6 +141,10 @@ func secondaryFilter(s Scope, m experiment.Metric) (eventFilter, experiment.Metr
 		kind = experiment.MetricCount.Traits()
 		kind.Money = money
 		c.event, c.allowsMissing = m.Per, true // A filter such as a product category does not apply to sessions.
+		c.property, c.distinct = "", 0
+		if m.PerFilter != "" {
+			c.where, c.rule, c.allowsMissing = nil, parseRule(m.PerFilter), false
+		}
 	} else {
 		c.from, c.to, c.hasEnd, c.isBaseline = -time.Duration(m.BaselineDays)*24*time.Hour, -s.tolerance, true, true
 	}
@@ -179,7 +183,7 @@ func sumsSQL(q *Query, s Scope, units string, m experiment.Metric, caps analysis
 SELECT ` + groupBy + `treatment AS cell, currency, coalesce(sum(counted), 0)::bigint AS counted, count(*) FILTER (WHERE acted) AS converted,
 	` + sum(`amount`, `1`) + ` AS sum, ` + sum(`amount`, `amount`) + ` AS squares, count(*) FILTER (WHERE is_capped) AS capped,
 	` + sum(`volume`, `1`) + ` AS exact_volume, ` + sum(`unsigned`, `1`) + ` AS exact_unsigned,
-	` + eachTally(`coalesce(sum(@), 0)::bigint AS @`) + secondary + `
+	` + eachTally(`coalesce(sum(@), 0)::bigint AS @`) + secondary + covariateProductsSQL(s, m) + `
 FROM (
 	SELECT *, CASE WHEN is_capped THEN ` + denominatorSQL(m) + ` ELSE value END AS amount
 	FROM (SELECT *, ` + isCappedSQL(q, s, m, caps) + ` AS is_capped FROM (` + units + `) unit) unit

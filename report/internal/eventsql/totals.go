@@ -2,6 +2,7 @@ package eventsql
 
 import (
 	"cmp"
+	"errors"
 	"maps"
 	"math/big"
 	"slices"
@@ -19,6 +20,8 @@ type partialSums struct {
 	Period, Sign int
 
 	ExactVolume, ExactUnsigned string
+
+	Moments, WithValue, WithOther string // lists with commas; see analysis.HistorySums
 }
 
 // totals adds up the rows of sumsSQL by treatment and currency, exactly. It also applies the caps and the fixed-point scale, for
@@ -39,6 +42,8 @@ type total struct {
 	counts analysis.SumsRow
 
 	sum, squares, other, otherSquares, products, paired, volume, unsigned big.Rat
+
+	moments, withValue, withOther SumList
 }
 
 func (s Scope) newTotals(m experiment.Metric, caps analysis.Caps) totals {
@@ -105,7 +110,8 @@ func (t totals) addRow(r partialSums) (err error) {
 		}
 		column.into.Add(column.into, n.Mul(n, column.a).Mul(n, column.b).Mul(n, big.NewRat(sign, 1)))
 	}
-	return nil
+	signed := big.NewRat(sign, 1)
+	return errors.Join(into.moments.addText(r.Moments, signed), into.withValue.addText(r.WithValue, new(big.Rat).Mul(value, signed)), into.withOther.addText(r.WithOther, signed))
 }
 
 // rows returns the current totals, ordered by treatment and currency.
@@ -123,6 +129,7 @@ func (t totals) rows() []analysis.SumsRow {
 			r.Other, r.OtherSquares = FormatDecimal(&c.other), FormatDecimal(&c.otherSquares)
 			r.Products, r.Paired = FormatDecimal(&c.products), FormatDecimal(&c.paired)
 		}
+		r.History = analysis.HistorySums{Moments: c.moments.Format(), WithValue: c.withValue.Format(), WithOther: c.withOther.Format()}
 		out = append(out, r)
 	}
 	return out

@@ -47,7 +47,7 @@ func Compute(ctx context.Context, v eventsql.View, e experiment.Experiment, star
 	if first.Before(start) {
 		start = first
 	}
-	r.Since = gaps.NeededSince(e, start).UTC()
+	r.Since, r.CountedSince = gaps.NeededSince(e, start).UTC(), gaps.CountedSince(e, start).UTC()
 	if r.Revision, err = ReadRevision(ctx, v.Tx, e); err != nil {
 		return nil, err
 	}

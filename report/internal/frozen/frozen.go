@@ -26,6 +26,8 @@ type Result struct {
 	Since  time.Time       `json:"since,omitzero"` // the time of the earliest events that the run needs; zero if release 0.2 froze the run
 	Checks *content.Checks `json:"checks,omitempty"`
 
+	CountedSince time.Time `json:"counted_since,omitzero"` // Earlier events serve only the automatic adjustment.
+
 	Missing  *content.MissingEvents `json:"missing,omitempty"`  // the events that had already been removed when the run was frozen
 	Revision int64                  `json:"revision,omitempty"` // the result of ReadRevision
 
@@ -58,7 +60,11 @@ func (r *Result) IsInForce(e experiment.Experiment, missing gaps.List) bool {
 	if r == nil {
 		return false
 	}
-	if missing = missing.Within(r.Since, e.Run.StoppedAt); !r.isComplete() {
+	since := r.Since
+	if !r.CountedSince.IsZero() && r.ListLaterMetrics(e) != nil { // A new metric must not lose its result because of the adjustment.
+		since = r.CountedSince
+	}
+	if missing = missing.Within(since, e.Run.StoppedAt); !r.isComplete() {
 		missing = missing.RemovedSince(r.Through)
 	}
 	return len(missing) > 0

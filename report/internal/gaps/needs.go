@@ -12,9 +12,28 @@ import (
 	"github.com/xpd-platform/xpd/report/internal/eventsql"
 )
 
-// NeededSince returns the time of the earliest events that the metrics of e can count by default, for a run that began at start.
-// The time includes the pre-exposure days that CUPED uses.
+// NeededSince returns the time of the earliest events that the standard report of e reads, for a run that began at start.
 func NeededSince(e experiment.Experiment, start time.Time) time.Time {
+	since := CountedSince(e, start)
+	if history := HistorySince(e, start); UsesHistory(e) && history.Before(since) {
+		return history
+	}
+	return since
+}
+
+// UsesHistory reports whether e's run adjusts any metric automatically.
+func UsesHistory(e experiment.Experiment) bool {
+	return slices.ContainsFunc(analysis.MetricsOf(e), func(m experiment.Metric) bool { return analysis.UsesHistory(e.Run.Method, m) })
+}
+
+// HistorySince returns the time of the earliest events that the automatic adjustment can use, for a run that began at start.
+func HistorySince(e experiment.Experiment, start time.Time) time.Time {
+	return slices.MaxFunc([]time.Time{start.Add(-analysis.HistoryPeriod), e.Run.Method.HistorySince}, time.Time.Compare)
+}
+
+// CountedSince returns the time of the earliest events without which a metric of e has no verdict. The time includes the pre-exposure days of
+// baseline_days. The automatic adjustment is valid with any part of the history.
+func CountedSince(e experiment.Experiment, start time.Time) time.Time {
 	var longest time.Duration
 	for _, m := range analysis.MetricsOf(e) {
 		longest = max(longest, lookback(m, content.DefaultTolerance))

@@ -7,6 +7,8 @@ import (
 	"slices"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/runplan"
+	"github.com/xpd-platform/xpd/internal/words"
 	"github.com/xpd-platform/xpd/report/content"
 	"github.com/xpd-platform/xpd/report/internal/analysis"
 	"github.com/xpd-platform/xpd/stats"
@@ -17,6 +19,8 @@ const (
 	defaultPower        = 0.8
 	defaultBaselineDays = 14  // days of pre-exposure data for CUPED
 	defaultCorrelation  = 0.5 // assumed correlation between a metric and its pre-exposure value
+
+	historyDays = int(analysis.HistoryPeriod / day) // of the automatic adjustment
 )
 
 // Analyze runs the power analysis for q. Values that q omits come from p or from the defaults.
@@ -36,10 +40,15 @@ func (p *PastExperiment) Analyze(q content.PowerQuery) (content.Power, error) {
 	adjusted := plain
 	adjusted.Correlation = *q.Correlation
 	calc := calculator{design: designOf(q, q.Weights), baseline: plain, fraction: 1, cumulativeUnits: cumulative}
-	if p.metric != nil && p.metric.DefinedAs.BaselineDays > 0 {
-		calc.baseline = adjusted
-	}
+	calc.tuned = runplan.TuneUnits(float64(cumulative[cmp.Or(q.Days, runplan.DefaultDays)-1]), 0)
 	out := content.Power{Question: q, Notes: p.notes(q, observedDays)}
+	if measured, isMeasured := measureCorrelation(p.metric); p.metric != nil && p.metric.DefinedAs.BaselineDays > 0 {
+		calc.baseline = adjusted
+	} else if isMeasured {
+		calc.baseline.Correlation = measured
+		out.Notes = append(out.Notes, fmt.Sprintf("The plan includes the automatic adjustment for behavior before exposure, which removes %s of the variance of %s.",
+			words.Percent(measured*measured), q.Metric))
+	}
 	if p.Run != nil {
 		out.Run = p.Run.No
 	}
@@ -192,37 +201,42 @@ func (p *PastExperiment) dilution() float64 {
 	return float64(p.exposed-p.metric.LeftOut.OpenWindow) / float64(units)
 }
 
+// measureCorrelation returns the correlation between m, which may be nil, and what its adjustment predicts. ok is false without an adjustment.
+func measureCorrelation(m *content.Metric) (correlation float64, ok bool) {
+	if m == nil {
+		return 0, false
+	}
+	for _, c := range m.Comparisons() {
+		if c.Adjusted != nil && c.Adjusted.Reduction.Defined {
+			const maxCorrelation = 0.999 // a correlation of 1 would make the sample size 0
+			return min(maxCorrelation, math.Sqrt(max(0, c.Adjusted.Reduction.Value))), true
+		}
+	}
+	return 0, false
+}
+
 // fillCorrelation fills in the CUPED correlation and baseline days that q omits. It returns a description that says
 // where the correlation comes from.
 func (p *PastExperiment) fillCorrelation(q *content.PowerQuery) string {
-	from := "an example value: to measure it, choose an experiment with a CUPED metric"
+	from := "an example value: to measure it, choose an experiment whose units have earlier events"
 	if q.Correlation != nil {
 		from = "as specified"
 	}
 	for _, m := range []*content.Metric{p.metric, p.cupedMetric} {
-		if m == nil || m.DefinedAs.BaselineDays == 0 || q.Correlation != nil || q.BaselineDays != 0 && q.BaselineDays != m.DefinedAs.BaselineDays {
+		measured, ok := measureCorrelation(m)
+		if !ok || q.Correlation != nil {
 			continue
 		}
-		for _, r := range m.Results {
-			if c := r.Comparison; c != nil && c.Adjusted != nil && c.Adjusted.Reduction.Defined {
-				const maxCorrelation = 0.999 // a correlation of 1 would make the sample size 0
-				q.Correlation = new(min(maxCorrelation, math.Sqrt(max(0, c.Adjusted.Reduction.Value))))
-				q.BaselineDays = m.DefinedAs.BaselineDays
-				from = "as measured for " + m.Metric
-				break
-			}
+		if days := cmp.Or(m.DefinedAs.BaselineDays, historyDays); q.BaselineDays == 0 || q.BaselineDays == days {
+			q.Correlation, q.BaselineDays, from = &measured, days, "as measured for "+m.Metric
 		}
 	}
 	if q.Correlation == nil {
 		q.Correlation = new(defaultCorrelation)
 	}
 	q.BaselineDays = cmp.Or(q.BaselineDays, defaultBaselineDays)
-	text := fmt.Sprintf("CUPED: adjusting for each unit's behavior in the %d days before its exposure (baseline_days), with a correlation of %.2g (%s).",
+	return fmt.Sprintf("CUPED: adjusting for each unit's behavior in the %d days before its exposure, with a correlation of %.2g (%s).",
 		q.BaselineDays, *q.Correlation, from)
-	if q.Rate != nil {
-		text += " To use CUPED for a conversion, define the equivalent metric of kind count with a cap of 1."
-	}
-	return text
 }
 
 // savings compares the plans with and without CUPED and, if q has factor levels, with and without a factorial design.

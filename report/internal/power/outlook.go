@@ -1,7 +1,6 @@
 package power
 
 import (
-	"cmp"
 	"math"
 	"slices"
 	"time"
@@ -129,7 +128,7 @@ func largestLift(m content.Metric, control float64) (largest figure.Number) {
 // calculatorFor returns a calculator for the observed group sizes and control values of m, and the number of units that m analyzes.
 // ok is false if m is a quantile, the control's mean or variance is 0, or no other treatment has units.
 func calculatorFor(e experiment.Experiment, r content.Report, m content.Metric) (calc calculator, units int64, ok bool) {
-	calc = calculator{fraction: 1, tuned: cmp.Or(e.ExpectedUnits, analysis.TunedUnits)}
+	calc = calculator{fraction: 1, tuned: analysis.TunedUnitsOf(e)}
 	calc.design = stats.Design{Alpha: r.Alpha, Power: defaultPower, Tests: max(r.Method.Comparisons, len(m.Results)-1), Shares: []float64{0}}
 	for _, result := range m.Results {
 		units += result.Units
@@ -145,9 +144,7 @@ func calculatorFor(e experiment.Experiment, r content.Report, m content.Metric) 
 		if result.Units > 0 {
 			calc.design.Shares = append(calc.design.Shares, float64(result.Units))
 		}
-		if c.Adjusted != nil {
-			calc.baseline.Correlation = min(0.999, math.Sqrt(max(0, c.Adjusted.Reduction.Value)))
-		}
 	}
+	calc.baseline.Correlation, _ = measureCorrelation(&m)
 	return calc, units, ok && len(calc.design.Shares) > 1 && !m.Kind.Traits().Quantile
 }

@@ -1,7 +1,6 @@
 package power
 
 import (
-	"cmp"
 	"fmt"
 	"math"
 	"slices"
@@ -113,7 +112,7 @@ func (c calculator) alwaysValid(units float64) (stats.Design, error) {
 	low, high := 0.0, 37.0 // beyond z = 37, tail probabilities underflow float64
 	for range 50 {
 		z := (low + high) / 2
-		_, p, err := stats.Sequence(z, 1, compared, cmp.Or(c.tuned, analysis.TunedUnits), d.Alpha)
+		_, p, err := stats.Sequence(z, 1, compared, c.tuned, d.Alpha)
 		if err != nil {
 			return d, fmt.Errorf("compute the critical value of the always-valid test for %d units: %w", compared, err)
 		}

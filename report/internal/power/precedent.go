@@ -124,7 +124,7 @@ func (p *PastExperiment) MeasureMetric(ctx context.Context, s analysis.Source, m
 	}
 	p.metric, p.cupedMetric, p.exposed = &found, nil, analysis.ExposedOf(arms)
 	cupedIndex := slices.IndexFunc(metrics, func(o experiment.Metric) bool { return o.BaselineDays > 0 })
-	if metrics[i].BaselineDays > 0 || cupedIndex < 0 || q.Correlation != nil {
+	if _, isAdjusted := measureCorrelation(&found); isAdjusted || metrics[i].BaselineDays > 0 || cupedIndex < 0 || q.Correlation != nil {
 		return nil
 	}
 	cuped, err := d.Measure(ctx, s, metrics[cupedIndex], arms)

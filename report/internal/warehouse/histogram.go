@@ -17,6 +17,8 @@ type histogram struct {
 	rows  []histogramRow
 	scale int64 // the factor by which the values were multiplied to make them integers
 	err   error // the cached error of the query; if it is set, rows is nil
+
+	moments []momentsRow // empty unless the metric is adjusted
 }
 
 // histogramRow aggregates the units that have identical totals. n has the row's integer columns: the segment, the treatment,
@@ -24,6 +26,8 @@ type histogram struct {
 type histogramRow struct {
 	currency string
 	n        [numColumns]int64
+
+	covariates []int64 // see covariateSumsSQL
 }
 
 // caps computes each currency's winsorization cap at a quantile, like eventsql.Scope.Caps.
@@ -80,6 +84,8 @@ type accumulator struct {
 	uncapped, secondary moments // moments of the units below the cap, and of the secondary value
 	capped              moments // moments of the capped units, in multiples of the cap
 	volume, unsigned    big.Int // see Volume and Unsigned in analysis.SumsRow
+
+	moments, withValue, withOther eventsql.SumList // see analysis.HistorySums
 }
 
 // sums aggregates the histogram by cell (a treatment within a stratum) and currency, like eventsql.SumsSQL. includes selects the
@@ -91,12 +97,7 @@ func (h *histogram) sums(includes func(part int64) bool, m experiment.Metric, ca
 	}
 	totals := map[key]*accumulator{}
 	var order []*accumulator
-	for i := range h.rows {
-		r := &h.rows[i]
-		if !includes(r.n[colPart]) {
-			continue
-		}
-		k := key{r.n[colCell], r.currency}
+	find := func(k key) *accumulator {
 		if totals[k] == nil {
 			t := &accumulator{row: analysis.SumsRow{Treatment: int16(k.cell)}} //nolint:gosec // the column is an Int16
 			if k.currency != "" {
@@ -107,7 +108,17 @@ func (h *histogram) sums(includes func(part int64) bool, m experiment.Metric, ca
 			}
 			totals[k], order = t, append(order, t)
 		}
-		totals[k].add(&r.n, h.scale, m.Per != "")
+		return totals[k]
+	}
+	for i := range h.rows {
+		if r := &h.rows[i]; includes(r.n[colPart]) {
+			find(key{r.n[colCell], r.currency}).add(r, h.scale, m)
+		}
+	}
+	for _, r := range h.moments {
+		for i := 0; i < len(r.sums) && includes(r.part); i++ {
+			find(key{r.cell, ""}).moments.Add(i, new(big.Rat).SetInt(r.sums[i]), big.NewRat(1, 1))
+		}
 	}
 	out := make([]analysis.SumsRow, len(order))
 	for i, t := range order {
@@ -116,17 +127,28 @@ func (h *histogram) sums(includes func(part int64) bool, m experiment.Metric, ca
 	return out
 }
 
-// add adds one histogram row. If ratio is true, the metric is a ratio, and a unit's cap is multiplied by the unit's denominator.
-func (t *accumulator) add(n *[numColumns]int64, scale int64, ratio bool) {
+// add adds one histogram row. In a ratio, a unit's cap is multiplied by the unit's denominator.
+func (t *accumulator) add(r *histogramRow, scale int64, m experiment.Metric) {
+	n := &r.n
 	value, pair, units, times := n[colValue], n[colPair], n[colUnits], int64(1)
-	if ratio {
+	outcome := big.NewRat(value, scale)
+	if m.Kind.Traits().Share {
+		outcome.SetInt64(1)
+	}
+	if m.Per != "" {
 		times = max(pair, 1)
 	}
-	if t.ceiling != nil && big.NewRat(value, scale).Cmp(new(big.Rat).Mul(t.ceiling, big.NewRat(times, 1))) > 0 {
+	if t.ceiling != nil && outcome.Cmp(new(big.Rat).Mul(t.ceiling, big.NewRat(times, 1))) > 0 {
+		outcome.Mul(t.ceiling, big.NewRat(times, 1))
 		t.capped.add(times, pair, units)
 		t.row.Capped += units
 	} else {
 		t.uncapped.add(value, pair, units)
+	}
+	for i, sum := range r.covariates {
+		if t.withValue.Add(i, big.NewRat(sum, 1), outcome); m.Per != "" {
+			t.withOther.Add(i, big.NewRat(sum, 1), big.NewRat(n[colOther], 1))
+		}
 	}
 	if n[colOther] != 0 {
 		t.secondary.add(n[colOther], 0, units)
@@ -164,6 +186,7 @@ func (t *accumulator) finish(m experiment.Metric, scale int64) analysis.SumsRow 
 	}
 	formatSum := func(uncapped, capped *big.Rat) string { return eventsql.FormatDecimal(uncapped.Add(uncapped, capped)) }
 	row := t.row
+	row.History = analysis.HistorySums{Moments: t.moments.Format(), WithValue: t.withValue.Format(), WithOther: t.withOther.Format()}
 	row.Sum = formatSum(multiply(&t.uncapped.sum, unscale), multiply(&t.capped.sum, ceiling))
 	row.Squares = formatSum(multiply(&t.uncapped.squares, unscale, unscale), multiply(&t.capped.squares, ceiling, ceiling))
 	row.Volume, _ = multiply(&t.volume, unscale).Float64()

@@ -133,7 +133,7 @@ func (r *session) ordersSQL(purchases string, c eventsql.EventFilter) string {
 	skew, cutoff := itoa(experiment.ClockSkew.Microseconds()), microsSQL(r.bounds.Until)
 	repeatedWithin := itoa(eventsql.RepeatedWithin.Microseconds())
 	if c.IsBaseline {
-		cutoff = `exposed`
+		cutoff = `(exposed + (` + itoa(c.CutoffOffset.Microseconds()) + `))`
 	}
 	purchases += ` WHERE held_until > least(` + cutoff + `, ` + microsSQL(r.bounds.AsOf) + `)`
 	isLate := `t > ` + cutoff

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/xpd-platform/xpd/experiment"
@@ -122,8 +123,8 @@ const (
 	numColumns
 )
 
-// histogramSQL selects the number of units for each distinct per-unit total.
-func (r *session) histogramSQL(ctx context.Context, m experiment.Metric) (string, error) {
+// histogramSQL selects the number of units for each distinct per-unit total. If isAdjusted is true, the query needs the table xpd_history.
+func (r *session) histogramSQL(ctx context.Context, m experiment.Metric, isAdjusted bool) (string, error) {
 	primary, secondary := eventsql.EventFilters(r.Events, m)
 	events, err := r.classifiedEventsSQL(ctx, primary, statusCounted)
 	if err != nil {
@@ -131,7 +132,7 @@ func (r *session) histogramSQL(ctx context.Context, m experiment.Metric) (string
 	}
 	hasStatus := func(status int) string { return fmt.Sprint(`fate = `, status) }
 	converted, otherSQL, weight := hasStatus(statusCounted)+` AND acts`, `sumIf(adds, `+hasStatus(statusSecondary)+`)`, `1`
-	if m.Per == m.Event {
+	if analysis.IsAverage(m) {
 		otherSQL = `countIf(` + converted + ` AND NOT lacks)`
 	} else if analysis.HasSecondaryValue(m) {
 		secondaryEvents, err := r.classifiedEventsSQL(ctx, secondary, statusSecondary)
@@ -167,13 +168,17 @@ func (r *session) histogramSQL(ctx context.Context, m experiment.Metric) (string
 	if analysis.IsMoneyPerCount(m) { // a denominator without a currency applies to the amounts in every currency
 		pair = `most`
 		units = `(
-	SELECT part, cell, groupArray(money) AS moneys, groupArray(amount) AS amounts, groupArray(other) AS others, groupArray(size) AS sizes,
+	SELECT part, cell, person, groupArray(money) AS moneys, groupArray(amount) AS amounts, groupArray(other) AS others, groupArray(size) AS sizes,
 		` + strings.Join(arrays, ", ") + `, max(other) AS most
 	FROM ` + units + ` GROUP BY part, cell, person
 ) ARRAY JOIN moneys AS money, amounts AS amount, others AS other, sizes AS size, ` + strings.Join(joins, ", ")
 	}
+	covariates := ""
+	if isAdjusted {
+		units, covariates = units+joinCovariatesSQL(m), covariateSumsSQL(m)
+	}
 	return `
-SELECT money, part, cell, amount, other, toInt64(` + pair + `) AS pair, count(), ` + strings.Join(sums, ", ") + `, sum(size) > 9e18
+SELECT money, part, cell, amount, other, toInt64(` + pair + `) AS pair, count(), ` + strings.Join(sums, ", ") + `, sum(size) > 9e18` + covariates + `
 FROM ` + units + `
 GROUP BY money, part, cell, amount, other, pair
 LIMIT ` + itoa(maxHistogramRows+1), nil
@@ -185,7 +190,14 @@ func (r *session) loadHistogram(ctx context.Context, m experiment.Metric) (*hist
 	if m.Per != "" && m.CapQuantile != 0 { // the cap is a quotient, and must be rounded as in PostgreSQL
 		return nil, errInexact
 	}
-	sql, err := r.histogramSQL(ctx, m)
+	if primary, _ := eventsql.EventFilters(r.Events, m); !hasValueSQL(primary) {
+		return nil, errInexact
+	}
+	covariates, err := r.covariatesSQL(ctx, m)
+	if err != nil {
+		return nil, err
+	}
+	sql, err := r.histogramSQL(ctx, m, covariates != "")
 	if err != nil {
 		return nil, err
 	}
@@ -195,14 +207,7 @@ func (r *session) loadHistogram(ctx context.Context, m experiment.Metric) (*hist
 		if m.Kind.Traits().NeedsValue {
 			h.scale = valueScale
 		}
-		if h.err = r.query(ctx, sql, func(fields []string) error {
-			n := clickhouse.Numbers(fields)
-			if len(n) != numColumns || n[colInexact] != 0 || len(h.rows) == maxHistogramRows {
-				return errInexact
-			}
-			h.rows = append(h.rows, histogramRow{strings.Clone(fields[colCurrency]), [numColumns]int64(n)})
-			return nil
-		}); h.err != nil {
+		if h.err = r.fillHistogram(ctx, h, m, sql, covariates); h.err != nil {
 			h.rows = nil
 		}
 		if r.By == "" { // without segments, earlier histograms are not needed again
@@ -211,6 +216,32 @@ func (r *session) loadHistogram(ctx context.Context, m experiment.Metric) (*hist
 		r.histograms[sql] = h
 	}
 	return h, h.err
+}
+
+func hasValueSQL(c eventsql.EventFilter) bool {
+	_, ok := valueSQL(c)
+	return ok
+}
+
+// fillHistogram runs the results of histogramSQL and covariatesSQL.
+func (r *session) fillHistogram(ctx context.Context, h *histogram, m experiment.Metric, sql, covariates string) (err error) {
+	if covariates != "" {
+		if err := r.exec(ctx, createTempTableSQL("xpd_history", covariates)); err != nil {
+			return err
+		}
+		defer func() { err = cmp.Or(r.exec(ctx, `DROP TEMPORARY TABLE xpd_history`), err) }()
+		if h.moments, err = r.readMoments(ctx, m); err != nil {
+			return err
+		}
+	}
+	return r.query(ctx, sql, func(fields []string) error {
+		n := clickhouse.Numbers(fields)
+		if len(n) < numColumns || n[colInexact] != 0 || len(h.rows) == maxHistogramRows {
+			return errInexact
+		}
+		h.rows = append(h.rows, histogramRow{strings.Clone(fields[colCurrency]), [numColumns]int64(n), slices.Clone(n[numColumns:])})
+		return nil
+	})
 }
 
 // Caps implements analysis.Source.
@@ -243,12 +274,12 @@ func (s source) Sums(ctx context.Context, m experiment.Metric, caps analysis.Cap
 }
 
 // Quantile implements analysis.Source.
-func (s source) Quantile(ctx context.Context, m experiment.Metric, cell int16) (analysis.CellQuantile, error) {
+func (s source) Quantile(ctx context.Context, m experiment.Metric, cell int16, currency string) (analysis.CellQuantile, error) {
 	pg, err := s.postgresScope(ctx, m.Key)
 	if err != nil {
 		return analysis.CellQuantile{}, err
 	}
-	return pg.Quantile(ctx, m, cell)
+	return pg.Quantile(ctx, m, cell, currency)
 }
 
 // fallback returns the PostgreSQL scope if err is errInexact, and otherwise returns err.

@@ -1,0 +1,57 @@
+package eventsql
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/xpd-platform/xpd/experiment"
+)
+
+// orderPropertyColumnsSQL returns the columns of the event e for filterOrdersSQL. Each property that c needs has a number, such as 0. The
+// column tells0 is true if the event has the property. told0 is whether the value matches c.where, or else the printed value.
+func (c eventFilter) orderPropertyColumnsSQL(q *Query) (columns []string) {
+	for _, name := range c.listProperties() {
+		one := c
+		one.where = &experiment.Conditions{name: (*c.where)[name]}
+		columns = append(columns, fmt.Sprintf(`%s AS tells%d, %s AS told%[2]d`, q.hasAnyPropertySQL([]string{name}), len(columns), one.propertiesSQL(q)))
+	}
+	for _, name := range c.listPrintedProperties() {
+		columns = append(columns, fmt.Sprintf(`%s AS tells%d, %s AS told%[2]d`, q.hasValueSQL(name), len(columns), q.propertyOrNullSQL(name)))
+	}
+	return columns
+}
+
+// filterOrdersSQL keeps the orders that match c, with all of their purchase events, because a cancellation or refund rarely repeats
+// properties such as the device. Among the events that have a property, the event closest to the order's placement decides that property,
+// so an order never has two different values. Of an order's versions, only the last can decide.
+//
+// If c has a property, each total gets the order's value of that property, and the refunds are omitted.
+func (c eventFilter) filterOrdersSQL(q *Query, purchases string) string {
+	matched, printed := len(c.listProperties()), c.listPrintedProperties()
+	if matched+len(printed) == 0 && c.rule == nil {
+		return purchases
+	}
+	isIgnored := `((sent_first OR NOT distrusted) AND NOT (superseded AND ` + isVersionSQL() + `)) IS NOT TRUE`
+	distance := q.microsecondsSQL(q.differenceSQL(`occurred_at`, `coalesce(placed_at, occurred_at)`))
+	columns, conditions := []string{`*`}, []string{`true`}
+	for i := range matched + len(printed) {
+		columns = append(columns, fmt.Sprintf(`first_value(told%d) OVER (
+				PARTITION BY %s
+				ORDER BY %s, tells%[1]d IS NOT TRUE, superseded, abs(%[4]s), sequence_at, id) AS decided%[1]d`, i, orderAtCutoffSQL, isIgnored, distance))
+		if i < matched {
+			conditions = append(conditions, fmt.Sprint(`decided`, i))
+		}
+	}
+	valueSQL := func(name string) string { return fmt.Sprint(`decided`, matched+slices.Index(printed, name)) }
+	if c.rule != nil {
+		conditions = append(conditions, c.ruleSQL(q, valueSQL))
+	}
+	from := `
+		FROM (SELECT ` + strings.Join(columns, `, `) + ` FROM (` + purchases + `) told) told
+		WHERE ` + strings.Join(conditions, ` AND `)
+	if c.property == "" {
+		return `SELECT *` + from
+	}
+	return c.withPropertyValueSQL(q, `SELECT *, `+valueSQL(c.property)+` AS property`+from+` AND items_total >= 0`)
+}

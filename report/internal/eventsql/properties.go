@@ -1,0 +1,111 @@
+package eventsql
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/eventfilter"
+)
+
+// This file has the parts of a metric that read the printed values of properties: rules, numeric properties and distinct values.
+
+// parseRule returns nil for the empty rule. A rule that only a later release can read matches nothing, which ExplainFilter reports.
+func parseRule(rule string) *eventfilter.Filter {
+	if rule == "" {
+		return nil
+	}
+	f, err := eventfilter.Parse(rule)
+	if err != nil {
+		return &eventfilter.Filter{Operator: eventfilter.Or}
+	}
+	return f
+}
+
+// listPrintedProperties returns the names of the properties whose values c needs.
+func (c eventFilter) listPrintedProperties() (names []string) {
+	for _, condition := range c.rule.Conditions() {
+		names = append(names, condition.Property)
+	}
+	if c.property != "" {
+		names = append(names, c.property)
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
+// propertyOrNullSQL prints a property of the event e. The result is null if the event lacks the property.
+func (q *Query) propertyOrNullSQL(name string) string {
+	return `(CASE WHEN ` + q.hasValueSQL(name) + ` THEN ` + q.propertySQL(name) + ` END)`
+}
+
+// ruleSQL returns the condition that an event matches c.rule. valueSQL prints a property, as propertyOrNullSQL does. SQL's logic for null
+// is the logic of targeting rules for a missing attribute.
+func (c eventFilter) ruleSQL(q *Query, valueSQL func(name string) string) string {
+	var convert func(f *eventfilter.Filter) string
+	convert = func(f *eventfilter.Filter) string {
+		switch f.Operator {
+		case eventfilter.And, eventfilter.Or:
+			parts := []string{map[eventfilter.Operator]string{eventfilter.And: `true`, eventfilter.Or: `false`}[f.Operator]}
+			for _, part := range f.Parts {
+				parts = append(parts, convert(part))
+			}
+			return `(` + strings.Join(parts, ` `+string(f.Operator)+` `) + `)`
+		case eventfilter.Not:
+			return `(NOT ` + convert(f.Parts[0]) + `)`
+		case eventfilter.Present:
+			if c.allowsMissing {
+				return `nullif(` + valueSQL(f.Property) + ` IS NOT NULL, false)`
+			}
+			return `(` + valueSQL(f.Property) + ` IS NOT NULL)`
+		case eventfilter.OneOf:
+			return `(` + inSQL(q, valueSQL(f.Property), f.Texts, "text") + `)`
+		case eventfilter.Below, eventfilter.AtMost, eventfilter.Above, eventfilter.AtLeast:
+		}
+		text := valueSQL(f.Property)
+		return `(CASE WHEN ` + q.isNumberSQL(text) + ` THEN left(` + text + `, 60)::float8 END ` + string(f.Operator) + ` ` + q.Arg(f.Number, "float8") + `)`
+	}
+	if c.allowsMissing {
+		return convert(c.rule) + ` IS NOT FALSE`
+	}
+	return convert(c.rule)
+}
+
+// isNumberSQL returns the condition that a text is a decimal number below experiment.MaxValue. A string such as "19.90" is a number too,
+// because imports keep such cells as strings.
+func (q *Query) isNumberSQL(text string) string {
+	pattern := q.Arg(`^-?[0-9]{1,18}([.][0-9]+)?$`, "text")
+	return q.choose(text+` ~ `+pattern, `regexp_matches(`+text+`, `+pattern+`)`)
+}
+
+// withPropertyValueSQL adds the columns value, digits and scale to events with the column property; see decimalColumnsSQL. The digits have at
+// most 12 decimal places, so that their sums fit into 128 bits. A metric of distinct values omits the events without the property.
+func (c eventFilter) withPropertyValueSQL(q *Query, events string) string {
+	if c.distinct != 0 {
+		return `SELECT *, NULL::float8 AS value, 0 AS digits, 0 AS scale FROM (` + events + `) described WHERE property IS NOT NULL`
+	}
+	shortened := q.choose(`substring`, `regexp_extract`) + `(property, ` + q.Arg(`^-?[0-9]+(?:[.][0-9]{1,12})?`, "text") + `)`
+	decimal := q.choose(`number::numeric AS digits, 0 AS scale`, `replace(number, '.', '')::hugeint AS digits, length(split_part(number, '.', 2)) AS scale`)
+	return `
+		SELECT *, number::float8 AS value, ` + decimal + `
+		FROM (SELECT *, CASE WHEN ` + q.isNumberSQL(`property`) + ` THEN ` + shortened + ` END AS number FROM (` + events + `) described) numbered`
+}
+
+// markNewSQL adds the column is_new for a metric of distinct values or days. The column is true for the first of a unit's events that meet
+// the condition counts and have the same value or day. at is the time of an event.
+func (c eventFilter) markNewSQL(q *Query, s Scope, counts, at, events string) string {
+	if c.distinct == 0 {
+		return events
+	}
+	key := `property`
+	if c.distinct == experiment.DistinctDay {
+		key = q.daysSQL(q.differenceSQL(at, q.timeSQL(time.Time{})))
+	}
+	if s.day > 0 { // Each day after the exposure has a result of its own.
+		key += `, ` + periodSQL(q, s, c, at)
+	}
+	return `
+		SELECT *, (` + counts + `) AND 1 = row_number() OVER (PARTITION BY unit_key, (` + counts + `), ` + key + ` ORDER BY ` + at + `, unsigned) AS is_new
+		FROM (` + events + `) repeated`
+}
