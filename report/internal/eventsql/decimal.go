@@ -32,6 +32,11 @@ func (q *Query) decimalColumnsSQL() string {
 	return q.choose(`e.value::text::numeric AS digits, 0 AS scale`, `e.value_digits AS digits, e.value_scale AS scale`)
 }
 
+// parseDecimalSQL is like decimalColumnsSQL, for the text in the column number.
+func (q *Query) parseDecimalSQL() string {
+	return q.choose(`number::numeric AS digits, 0 AS scale`, `replace(number, '.', '')::hugeint AS digits, length(split_part(number, '.', 2)) AS scale`)
+}
+
 // withFixedPoint returns a copy of s that can sum the values of m exactly.
 func (s Scope) withFixedPoint(ctx context.Context, m experiment.Metric) (Scope, error) {
 	kind := m.Kind.Traits()

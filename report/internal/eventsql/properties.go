@@ -86,9 +86,8 @@ func (c eventFilter) withPropertyValueSQL(q *Query, events string) string {
 		return `SELECT *, NULL::float8 AS value, 0 AS digits, 0 AS scale FROM (` + events + `) described WHERE property IS NOT NULL`
 	}
 	shortened := q.choose(`substring`, `regexp_extract`) + `(property, ` + q.Arg(`^-?[0-9]+(?:[.][0-9]{1,12})?`, "text") + `)`
-	decimal := q.choose(`number::numeric AS digits, 0 AS scale`, `replace(number, '.', '')::hugeint AS digits, length(split_part(number, '.', 2)) AS scale`)
 	return `
-		SELECT *, number::float8 AS value, ` + decimal + `
+		SELECT *, number::float8 AS value, ` + q.parseDecimalSQL() + `
 		FROM (SELECT *, CASE WHEN ` + q.isNumberSQL(`property`) + ` THEN ` + shortened + ` END AS number FROM (` + events + `) described) numbered`
 }
 

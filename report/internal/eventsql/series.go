@@ -60,7 +60,7 @@ func visitsSQL(q *Query, s Scope, boundaries []time.Time, event string) string {
 			AND (e.type NOT LIKE '(%' OR ` + isPurchaseSQL(q, s) + `) AND NOT ` + isVersion + ` AND ` + b.containsSQL(`e.occurred_at`) + `) plain
 		UNION ALL
 		SELECT ` + columns + ` FROM (
-			SELECT *, row_number() OVER (PARTITION BY unit_key, order_id ORDER BY sequence_at DESC) AS age
+			SELECT *, row_number() OVER (PARTITION BY unit_key, order_id ORDER BY sequence_at DESC, occurred_at DESC, id) AS age
 			FROM (` + seriesEventsSQL(q, s, q.eventTableSQL(experiment.EventPurchase)) + ` AND ` + isPurchaseSQL(q, s) + ` AND ` + isVersion + `) versions
 		) ranked
 		WHERE age = 1 AND ` + b.containsSQL(`occurred_at`)
