@@ -3,6 +3,7 @@ package local_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"testing"
 	"time"
@@ -162,6 +163,21 @@ func TestAsk_forwardsOnlyFilteredUnitsOnce(t *testing.T) {
 		t.Errorf("%d requests were forwarded, want one for each of the %d units with green", n, greens)
 	}
 	testkit.Await(b, "all units are served from the cache", func() bool { return s.countForwarded(round) == 0 })
+}
+
+func TestAsk_sendsOnlyKeptAttributes(t *testing.T) {
+	t.Parallel()
+	b := newTestEnv(t)
+	b.startExperiment("button", func(d *client.Definition) { d.KeepAttributes = []string{"country", "seats", "tags"} })
+	s := b.openProcess(local.Options{})
+	attributes := map[string]any{"country": `"Ö"`, "seats": 1<<62 + 1, "tags": []string{"new"}, "email": "ann@shop.example"}
+	forwarded := s.countForwarded(func() { s.treatmentOf(user(1), "button", attributes) })
+	attributes["country"] = "changed before the upload"
+	testkit.NoError(b, s.Flush(t.Context()))
+	got := testkit.Must(b.c.UnitHistory(t.Context(), user(1)))(t).Assignments[0].Attributes
+	if want := `&map[country:"Ö" seats:4611686018427387905]`; fmt.Sprint(got) != want || forwarded != 0 {
+		t.Errorf("the history has the attributes %v after %d forwarded requests, want %s after none", got, forwarded, want)
+	}
 }
 
 func TestNewRun(t *testing.T) {

@@ -38,12 +38,13 @@ func everything() client.Definition {
 			{
 				Key: "minutes", Kind: experiment.MetricMean, Event: "visit", Observed: true, CapQuantile: 0.99, BaselineDays: 14,
 				Where: &experiment.Conditions{"device": experiment.StringValue("mobile")}, Window: &experiment.Window{FromHours: 24, ToHours: 48},
+				Filter: `plan in ["pro", "team"]`, Property: "minutes",
 			},
-			{Key: "order_value", Shared: true, SharedVersion: 1, Kind: experiment.MetricSales, Event: "purchase", Per: "purchase"},
-			{Key: "funnel", Kind: experiment.MetricFunnel, Event: "purchase", Steps: &experiment.Steps{"view"}},
+			{Key: "order_value", Shared: true, SharedVersion: 1, Kind: experiment.MetricSales, Event: "purchase", Per: "purchase", PerFilter: "true"},
+			{Key: "funnel", Kind: experiment.MetricFunnel, Event: "purchase", Steps: &experiment.Steps{"view"}, StepFilters: &experiment.Steps{"price > 50"}},
 			{Key: "slowest", Kind: experiment.MetricQuantile, Event: "load", Quantile: 0.95},
 		},
-		FixedHorizon: true, ExpectedUnits: 1000, SignificanceLevel: 0.1,
+		FixedHorizon: true, ExpectedUnits: 1000, SignificanceLevel: 0.1, SkipVarianceReduction: true, KeepAttributes: []string{"country"},
 	}
 }
 

@@ -137,9 +137,10 @@ func newEnrollBatch(requests []enrollRequest, version int64) enrollBatch {
 	return batch
 }
 
-// add adds a row to insert. attributes is the result of Snapshot.EncodeKeptAttributes.
+// add adds or replaces a row to insert. attributes is the result of Snapshot.EncodeKeptAttributes.
 func (e *enrollBatch) add(k rowKey, a experiment.Assignment, attributes string) {
 	if e.pending[k] = a; attributes == "" {
+		delete(e.attributes, k)
 		return
 	}
 	if e.attributes == nil {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/internal/pgtest"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/migrations"
 )
 
@@ -43,6 +44,11 @@ func newIdleStore(t *testing.T) (*Store, *pgxpool.Pool) {
 	return s, pool
 }
 
+func newEmptySnapshot(t *testing.T, version int64) *experiment.Snapshot {
+	t.Helper()
+	return testkit.Must(experiment.Definitions{Version: version}.Snapshot())(t)
+}
+
 // A request that was decided under a definitions version other than the current one stores nothing, whether it is alone
 // or shares a batch with a current request. Other tests reach this case only through races.
 func TestEnroll_rejectsStaleDefinitions(t *testing.T) {
@@ -52,7 +58,7 @@ func TestEnroll_rejectsStaleDefinitions(t *testing.T) {
 	at := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
 	request := func(id string, version int64) enrollRequest {
 		u := experiment.Unit{Type: "user", ID: id}
-		return enrollRequest{unit: u, key: u.Key(), version: version, newAssignments: []experiment.Assignment{{RunID: 7, Treatment: 1, Version: 1, At: at}}}
+		return enrollRequest{unit: u, key: u.Key(), snap: newEmptySnapshot(t, version), newAssignments: []experiment.Assignment{{RunID: 7, Treatment: 1, Version: 1, At: at}}}
 	}
 	rows := func() (n int) {
 		t.Helper()
@@ -76,16 +82,16 @@ func TestEnroll_rejectsStaleDefinitions(t *testing.T) {
 func TestEnroll_returnsStoredRows(t *testing.T) {
 	t.Parallel()
 	s, _ := newIdleStore(t)
-	u := experiment.Unit{Type: "user", ID: "a"}
+	u, snap := experiment.Unit{Type: "user", ID: "a"}, newEmptySnapshot(t, 1)
 	first := experiment.Assignment{RunID: 7, Treatment: 1, Version: 3, At: time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)}
 	second := experiment.Assignment{RunID: 7, Treatment: 2, Version: 4, At: first.At.Add(time.Hour)}
 	fresh := experiment.Assignment{RunID: 8, Treatment: 0, Version: 4, At: second.At}
-	if _, err := s.flushEnrollments(t.Context(), []enrollRequest{{unit: u, key: u.Key(), version: 1, newAssignments: []experiment.Assignment{first}}}); err != nil {
+	if _, err := s.flushEnrollments(t.Context(), []enrollRequest{{unit: u, key: u.Key(), snap: snap, newAssignments: []experiment.Assignment{first}}}); err != nil {
 		t.Fatal(err)
 	}
 	got, err := s.flushEnrollments(t.Context(), []enrollRequest{
-		{unit: u, key: u.Key(), version: 1, newAssignments: []experiment.Assignment{second}},
-		{unit: u, key: u.Key(), version: 1, newAssignments: []experiment.Assignment{fresh, second}},
+		{unit: u, key: u.Key(), snap: snap, newAssignments: []experiment.Assignment{second}},
+		{unit: u, key: u.Key(), snap: snap, newAssignments: []experiment.Assignment{fresh, second}},
 	})
 	if err != nil {
 		t.Fatal(err)

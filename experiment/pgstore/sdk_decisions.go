@@ -302,11 +302,12 @@ func (w *decisionWriter) insert(ctx context.Context, decisions []experiment.Deci
 	return nil
 }
 
-// moveAssignmentsSQL gives stored assignments the time and the version of an earlier assignment with the same treatment. The time
+// moveAssignmentsSQL gives stored assignments the time, version and attributes of an earlier assignment with the same treatment. The time
 // decides which assignment of a merged identity applies, so merged IDs are changed only under the exclusive definitions lock ($6).
 const moveAssignmentsSQL = `
-UPDATE assignment a SET assigned_at = e.assigned_at, version = e.version
-FROM unnest($1::uuid[], $2::int4[], $3::int2[], $4::int8[], $5::timestamptz[]) AS e (unit_key, run_id, treatment, version, assigned_at)
+UPDATE assignment a SET assigned_at = e.assigned_at, version = e.version, attributes = nullif(e.attributes, '')::jsonb
+FROM unnest($1::uuid[], $2::int4[], $3::int2[], $4::int8[], $5::timestamptz[], $7::text[])
+	AS e (unit_key, run_id, treatment, version, assigned_at, attributes)
 WHERE a.unit_key = ANY ($1) AND a.unit_key = e.unit_key AND a.run_id = e.run_id AND a.treatment = e.treatment AND a.assigned_at > e.assigned_at
 	AND ($6::bool OR NOT EXISTS (SELECT FROM alias m WHERE m.unit_key = e.unit_key OFFSET 0))
 RETURNING a.unit_key, a.run_id`
@@ -314,7 +315,7 @@ RETURNING a.unit_key, a.run_id`
 // queueReordering queues the statements that undo the effects of a late arrival: the assignments replace the times of later
 // assignments, and get the exposures that have overtaken them.
 func (w *decisionWriter) queueReordering(b *pgx.Batch, rows assignmentColumns, stored map[rowKey]experiment.Assignment) {
-	b.Queue(moveAssignmentsSQL, rows.units, rows.runs, rows.treatments, rows.versions, rows.times, w.exclusive).Query(func(r pgx.Rows) error {
+	b.Queue(moveAssignmentsSQL, rows.units, rows.runs, rows.treatments, rows.versions, rows.times, w.exclusive, w.listAttributes(rows)).Query(func(r pgx.Rows) error {
 		moved := map[rowKey]bool{}
 		err := collectRowKeys(moved)(r)
 		for k := range moved {

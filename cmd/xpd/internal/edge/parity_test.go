@@ -99,6 +99,20 @@ func TestEdge_respondsLikeNode(t *testing.T) {
 	}
 }
 
+func TestEdge_storesKeptAttributes(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, false)
+	c.start("banner", "user", func(d *client.Definition) { d.KeepAttributes = []string{"country", "score"} })
+	e := startEdge(t, c.edgeOptions())
+	e.waitUntilLocal()
+	e.want(200, `"assigned"`, postTreatments, `{"unit":{"type":"user","id":"ann"},"attributes":{"country":"DE","score":4.0,"age":30}}`)
+	e.want(200, "SPLIT", "POST /ofrep/v1/evaluate/flags/banner", `{"context":{"targetingKey":"bob","country":"DE","score":4,"age":30}}`)
+	testkit.Await(t, "the assignments are stored", func() bool { return c.count("assignment") == 3 })
+	if kept, none := c.count(`assignment WHERE attributes = '{"country": "DE", "score": 4}'`), c.count(`assignment WHERE attributes IS NULL`); kept != 2 || none != 1 {
+		t.Errorf("%d assignments have the kept attributes and %d have none, want 2 and 1", kept, none)
+	}
+}
+
 // The Go client works against an edge with only its address changed, and everything that it sends reaches the database.
 func TestEdge_storesWhatItAcknowledges(t *testing.T) {
 	t.Parallel()
