@@ -118,6 +118,36 @@ func (s *shop) act(units int) {
 	s.record(past)
 }
 
+// repeatHabits gives most units similar events before and after their arrival, so that the adjustment has something to predict. Some of the
+// earlier events are on the boundaries of the history and of its recent part. The units from firstMobile on arrive on a mobile device, which
+// makes that segment large enough for an adjustment.
+func (s *shop) repeatHabits(units, firstMobile int) {
+	const day = 24 * time.Hour
+	var all []experiment.Event
+	for n := range units {
+		if n >= firstMobile {
+			arrival := s.event(n, "session", s.arrivalTime(n))
+			arrival.Properties["device"] = experiment.StringValue("mobile")
+			all = append(all, arrival)
+		}
+		habit := s.IntN(4)
+		for i := range 2 * habit {
+			offset := pick(s, time.Second, time.Hour, 30*time.Hour)
+			if i%2 == 0 {
+				offset = -pick(s, 90*day+time.Microsecond, 90*day, 40*day, 30*day, 20*day, 14*day+time.Microsecond, 14*day, day, time.Hour, time.Minute+time.Microsecond)
+			}
+			at := s.arrivalTime(n).Add(offset)
+			view, order := s.event(n, "view", at), s.event(n, experiment.EventPurchase, at)
+			view.Value, order.ItemsTotal, order.Currency = new(100_000.37*float64(habit)), new(int64(20_000*habit*habit+i)), "EUR"
+			if at.Before(time.Now()) {
+				all = append(all, view, order, s.event(n, "session", at))
+			}
+		}
+	}
+	_, err := s.ImportEvents(s.t.Context(), all)
+	testkit.NoError(s.t, err)
+}
+
 func (s *shop) record(events []experiment.Event) {
 	results, err := s.Record(s.t.Context(), events)
 	testkit.NoError(s.t, err)

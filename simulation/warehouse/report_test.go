@@ -59,6 +59,7 @@ const (
 {"key": "views_per_mobile_order", "kind": "count", "event": "view", "per": "purchase", "where": {"device": "mobile"}}
 {"key": "worth_per_order", "kind": "mean", "event": "purchase", "per": "purchase"}
 {"key": "worth", "kind": "mean", "event": "purchase"}
+{"key": "pg_median_order", "kind": "order_quantile", "event": "purchase", "quantile": 0.5}
 {"key": "pg_top_order", "kind": "sales", "event": "purchase", "per": "purchase", "cap_quantile": 0.9}`
 
 	ofOthers = `
@@ -116,6 +117,21 @@ func (seen met) note(r report.Report) {
 	}
 }
 
+// noteAdjusted notes the metrics that have an adjusted comparison, overall and in a segment.
+func (seen met) noteAdjusted(r report.Report) {
+	note := func(metrics []report.Metric, suffix string) {
+		for _, m := range metrics {
+			if slices.ContainsFunc(m.Comparisons(), func(c *content.Comparison) bool { return c.Adjusted != nil }) {
+				seen[m.Metric+suffix] = true
+			}
+		}
+	}
+	note(r.Metrics, "")
+	for _, segment := range r.Segments {
+		note(segment.Metrics, " in a segment")
+	}
+}
+
 func TestReports_matchPostgreSQL(t *testing.T) {
 	t.Parallel()
 	onEachLayout(t, testReportsMatchPostgreSQL)
@@ -126,7 +142,12 @@ func testReportsMatchPostgreSQL(t *testing.T, b *bed) { //nolint:thelper // this
 	// ClickHouse computes neither count: overrides always come from PostgreSQL, and only holdout reports count erased IDs. IsUneven
 	// is derived from the other counts.
 	seen := met{"Overridden": true, "Erased": true, "IsUneven": true}
-	s, d := newShop(b), b.start(metrics(t, usual))
+	s, d, adjusted := newShop(b), b.start(metrics(t, usual)), met{}
+	compare := func(with report.Settings) {
+		r := b.same(with)
+		seen.note(r)
+		adjusted.noteAdjusted(r)
+	}
 	revise := func(lines string) {
 		d.Metrics = metrics(t, lines)
 		_, err := b.ReviseExperiment(t.Context(), d, 0)
@@ -134,6 +155,8 @@ func testReportsMatchPostgreSQL(t *testing.T, b *bed) { //nolint:thelper // this
 	}
 	s.assign(0, units/2)
 	s.act(units)
+	s.assign(units, 2*units)
+	s.repeatHabits(2*units, units)
 	b.feed("xpd")
 	b.same(report.Settings{Afresh: true}) // nothing has two rows yet
 
@@ -155,7 +178,7 @@ func testReportsMatchPostgreSQL(t *testing.T, b *bed) { //nolint:thelper // this
 	for _, with := range []report.Settings{
 		{Afresh: true}, {By: "device"}, {By: "size", Conflicting: true}, {Days: 3}, {AsOf: &then, By: "device"}, {Tolerance: new(time.Duration(0))},
 	} {
-		seen.note(b.same(with))
+		compare(with)
 	}
 	if r := b.same(report.Settings{By: "town"}); r.Segments[len(r.Segments)-1].Others < 2 {
 		t.Error("no segments were put together")
@@ -163,9 +186,16 @@ func testReportsMatchPostgreSQL(t *testing.T, b *bed) { //nolint:thelper // this
 	for _, lines := range []string{ofOrders, ofOthers} {
 		revise(lines)
 		b.caughtUp()
-		seen.note(b.same(report.Settings{By: "device", Conflicting: true}))
+		compare(report.Settings{By: "device", Conflicting: true})
 	}
 
+	for _, key := range []string{"buyers", "back", "orders", "views", "sales", "capped", "top_capped", "first_day", "value", "order_value", "per_session", "per_session_capped"} {
+		if !adjusted[key] || !adjusted[key+" in a segment"] {
+			t.Errorf("%s is not adjusted both overall and in a segment: %v", key, adjusted)
+		}
+	}
+
+	b.exec(`UPDATE run SET history_since = $1`, s.begin.AddDate(0, 0, -25))
 	revise(usual)
 	_, err := b.MoveExperiment(t.Context(), "button", experiment.StateStopped, 0)
 	testkit.NoError(t, err)
@@ -184,7 +214,7 @@ func testReportsMatchPostgreSQL(t *testing.T, b *bed) { //nolint:thelper // this
 	testkit.NoError(t, b.sinks.Replay(t.Context(), "house", nil))
 	b.caughtUp()
 	for _, with := range []report.Settings{{By: "device"}, {AfterStop: time.Hour}, {AsOf: &then}} {
-		seen.note(b.same(with))
+		compare(with)
 	}
 	for what, ok := range seen {
 		if !ok {
@@ -302,13 +332,33 @@ func TestReports_fallBackAndSaySo(t *testing.T) {
 	check(b.report(true, afresh), "from ClickHouse")
 }
 
-func TestReports_ofPlannedRunsArePostgreSQLs(t *testing.T) {
+func TestReports_nameWhatTheSinkCannotCompute(t *testing.T) {
 	t.Parallel()
 	b := newBed(t)
-	b.start(nil, func(d *experiment.Definition) { d.PlannedUnits = 1000 })
+	d := b.start(nil, func(d *experiment.Definition) { d.PlannedUnits, d.KeepAttributes = 1000, []string{"size"} })
 	b.feed("xpd")
-	if from := b.report(true, report.Settings{Afresh: true}).Source; from.From != content.FromPostgreSQL || !strings.Contains(from.Why, "group sequential test") {
-		t.Errorf("it is from %+v", from)
+	expectReason := func(by, why string) {
+		t.Helper()
+		if from := b.report(true, report.Settings{Afresh: true, By: by}).Source; from.From != content.FromPostgreSQL || !strings.Contains(from.Why, why) {
+			t.Errorf("the report by %q is from %+v, want PostgreSQL because of %s", by, from, why)
+		}
+	}
+	expectReason("", "group sequential test")
+	d.PlannedUnits = 0
+	testkit.Must(b.ReviseExperiment(t.Context(), d, 0))(t)
+	s := newShop(b)
+	s.assign(0, 30)
+	s.act(30)
+	for _, by := range []string{content.ReturningDimension, "device,town", "size"} {
+		expectReason(by, "a breakdown by anything but one event property")
+	}
+	for _, fields := range []string{
+		`"kind": "count", "filter": "size > 1"`, `"kind": "count", "per": "session", "per_filter": "size > 1"`, `"kind": "mean", "property": "size"`,
+		`"kind": "distinct", "property": "town"`, `"kind": "active_days"`,
+	} {
+		d.Metrics = metrics(t, `{"key": "views", "event": "view", `+fields+`}`)
+		testkit.Must(b.ReviseExperiment(t.Context(), d, 0))(t)
+		expectReason("", "the metric views")
 	}
 }
 

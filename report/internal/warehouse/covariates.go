@@ -12,9 +12,9 @@ import (
 	"github.com/xpd-platform/xpd/report/internal/regression"
 )
 
-// covariatesSQL is the equivalent of the function of the same name in package eventsql. It returns "" if the run does not adjust m.
-func (r *session) covariatesSQL(ctx context.Context, m experiment.Metric) (string, error) {
-	filters, since := eventsql.HistoryFilters(r.Events, m)
+// covariatesSQL is the equivalent of the function of the same name in package eventsql. It returns "" if s does not adjust m.
+func (r *session) covariatesSQL(ctx context.Context, s eventsql.Scope, m experiment.Metric) (string, error) {
+	filters, since := eventsql.HistoryFilters(s, m)
 	var branches []string
 	for i, c := range filters {
 		events, err := r.eventsSQL(ctx, c)

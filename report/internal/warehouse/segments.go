@@ -116,7 +116,7 @@ func (s source) postgresScope(ctx context.Context, metric string) (eventsql.Scop
 	if !slices.Contains(s.r.fallbackMetrics, metric) {
 		s.r.fallbackMetrics = append(s.r.fallbackMetrics, metric)
 	}
-	pg := s.r.Events
+	pg := s.scope()
 	if s.parts == nil {
 		return pg, nil
 	}

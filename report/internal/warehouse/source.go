@@ -218,8 +218,16 @@ func (r *session) checkBackfill(ctx context.Context) error {
 
 // source implements analysis.Source for the run, or for some of its segments.
 type source struct {
-	r     *session
-	parts []int64 // segment numbers; nil means all units
+	r       *session
+	parts   []int64 // segment numbers; nil means all units
+	isDaily bool    // the results are for a single day after the exposure, and so are not adjusted
+}
+
+func (s source) scope() eventsql.Scope {
+	if s.isDaily {
+		return s.r.Events.Unadjusted()
+	}
+	return s.r.Events
 }
 
 func (s source) includesPart(part int64) bool {
@@ -242,8 +250,11 @@ func (s source) NeverReceived(ctx context.Context, m experiment.Metric) (string,
 	return s.r.Events.NeverReceived(ctx, m)
 }
 
-// OnDay implements analysis.Source. It returns s unchanged, because the metric's window already selects the day's events.
-func (s source) OnDay(int) analysis.Source { return s }
+// OnDay implements analysis.Source. The metric's window already selects the day's events.
+func (s source) OnDay(int) analysis.Source {
+	s.isDaily = true
+	return s
+}
 
 func itoa(n int64) string { return strconv.FormatInt(n, 10) }
 

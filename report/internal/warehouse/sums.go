@@ -186,14 +186,14 @@ LIMIT ` + itoa(maxHistogramRows+1), nil
 
 // loadHistogram returns the histogram of m, from the cache if possible. It returns errInexact for a metric that
 // PostgreSQL must compute.
-func (r *session) loadHistogram(ctx context.Context, m experiment.Metric) (*histogram, error) {
+func (r *session) loadHistogram(ctx context.Context, s eventsql.Scope, m experiment.Metric) (*histogram, error) {
 	if m.Per != "" && m.CapQuantile != 0 { // the cap is a quotient, and must be rounded as in PostgreSQL
 		return nil, errInexact
 	}
 	if primary, _ := eventsql.EventFilters(r.Events, m); !hasValueSQL(primary) {
 		return nil, errInexact
 	}
-	covariates, err := r.covariatesSQL(ctx, m)
+	covariates, err := r.covariatesSQL(ctx, s, m)
 	if err != nil {
 		return nil, err
 	}
@@ -201,7 +201,7 @@ func (r *session) loadHistogram(ctx context.Context, m experiment.Metric) (*hist
 	if err != nil {
 		return nil, err
 	}
-	h := r.histograms[sql]
+	h := r.histograms[covariates+sql]
 	if h == nil {
 		h = &histogram{scale: 1}
 		if m.Kind.Traits().NeedsValue {
@@ -213,7 +213,7 @@ func (r *session) loadHistogram(ctx context.Context, m experiment.Metric) (*hist
 		if r.By == "" { // without segments, earlier histograms are not needed again
 			clear(r.histograms)
 		}
-		r.histograms[sql] = h
+		r.histograms[covariates+sql] = h
 	}
 	return h, h.err
 }
@@ -249,7 +249,7 @@ func (s source) Caps(ctx context.Context, m experiment.Metric, exposed int64) (a
 	if m.CapQuantile == 0 || exposed == 0 {
 		return analysis.FixedCaps(m), nil
 	}
-	h, err := s.r.loadHistogram(ctx, m)
+	h, err := s.r.loadHistogram(ctx, s.scope(), m)
 	if err == nil {
 		return h.caps(m.CapQuantile, exposed), nil
 	}
@@ -262,7 +262,7 @@ func (s source) Caps(ctx context.Context, m experiment.Metric, exposed int64) (a
 
 // Sums implements analysis.Source.
 func (s source) Sums(ctx context.Context, m experiment.Metric, caps analysis.Caps) ([]analysis.SumsRow, error) {
-	h, err := s.r.loadHistogram(ctx, m)
+	h, err := s.r.loadHistogram(ctx, s.scope(), m)
 	if err == nil {
 		return h.sums(s.includesPart, m, caps), nil
 	}
