@@ -167,7 +167,9 @@ func (r *Reporter) readResults(ctx context.Context, req reportRequest, out *Repo
 	case err != nil:
 	case final == nil || frozen.FindRawSetting(req.settings) != "":
 		if out.Missing, err = c.checkRawReport(ctx, req); err == nil {
-			out.MissingHistory = c.findMissingHistory(req.e)
+			out.MissingHistory, err = c.findMissingHistory(ctx, req)
+		}
+		if err == nil {
 			result, err = r.fillFromEvents(ctx, req, out)
 		}
 	default:

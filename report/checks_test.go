@@ -254,6 +254,9 @@ func TestReport_checksOutliveTheirEvents(t *testing.T) {
 		f.importExposures(t, treatment, at, ids...)
 		f.importEvents(t, slices.Concat(buildPurchases(ids, at.AddDate(0, 0, -6), 2+2*i), buildPurchases(ids, at, 2+2*i))...)
 	}
+	if _, err := f.pool.Exec(t.Context(), `UPDATE run SET history_since = '2026-02-01Z'`); err != nil { // Only the check then needs January.
+		t.Fatal(err)
+	}
 	if _, err := (report.Archive{DB: pgtest.DB{Pool: f.pool}, Experiments: f.Store, Now: time.Now}).Prepare(t.Context(), []string{"2026-01"}); err != nil {
 		t.Fatal(err)
 	}

@@ -44,12 +44,16 @@ func (c coverage) checkRawReport(ctx context.Context, req reportRequest) (*conte
 }
 
 // findMissingHistory returns the months that the automatic adjustment of a stopped run has lost, or nil. A running run loses none.
-func (c coverage) findMissingHistory(e experiment.Experiment) *content.MissingMonths {
-	lost := c.gaps.Within(gaps.HistorySince(e, e.Run.StartedAt), e.Run.StartedAt).RemovedSince(e.Run.StartedAt).Restorable()
-	if len(lost) == 0 || !gaps.UsesHistory(e) {
-		return nil
+func (c coverage) findMissingHistory(ctx context.Context, req reportRequest) (missing *content.MissingMonths, err error) {
+	lost := c.gaps.RemovedSince(req.e.Run.StartedAt).Restorable()
+	if len(lost) == 0 || !gaps.UsesHistory(req.e) {
+		return missing, nil
 	}
-	return new(lost.Summarize())
+	first, err := req.events.FirstExposure(ctx) // Imported exposures may precede the run's start.
+	if lost = lost.Within(gaps.HistorySince(req.e, first), first); len(lost) > 0 {
+		missing = new(lost.Summarize())
+	}
+	return missing, err
 }
 
 // checkBreakdown describes when the breakdown's property became known. A unit's value can come from any earlier event, so all

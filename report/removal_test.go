@@ -25,6 +25,16 @@ func (s *story) archiveBefore(month string) [][]months.Row {
 	return files
 }
 
+// archiveBetweenRuns stops the run, archives the events from before a month, and starts a new run.
+func (s *story) archiveBetweenRuns(month string) [][]months.Row {
+	s.t.Helper()
+	s.moveToState(experiment.StateStopped)
+	files := s.archiveBefore(month)
+	testkit.Must(s.StepExperiment(s.t.Context(), "button", experiment.Step{NewRun: true}, 0))(s.t)
+	s.advanceClock(time.Hour)
+	return files
+}
+
 func (s *story) restore(rows []months.Row) months.Restored {
 	s.t.Helper()
 	restored, err := s.newArchive().Restore(s.t.Context(), rows)
@@ -74,6 +84,10 @@ func TestReport_namesTheMonthsToRestore(t *testing.T) {
 		s.expectSource(true)
 		s.restore(files[1+i])
 	}
+	// January has only the history for the adjustment. A recomputed report does without it, and the final result stays until its restore.
+	expectText(t, testkit.Must(s.ReportWith(t.Context(), "button", report.Settings{Afresh: true}))(t), "final result: the events of 2025-01 were archived")
+	s.expectSource(true)
+	s.restore(files[0])
 	s.expectSource(false)
 
 	// The live report follows an exclusion, and so does the next final result.
@@ -151,7 +165,7 @@ func TestRemoval_affectsOnlyTheMetricsWhoseBaselineIsMissing(t *testing.T) {
 	t.Parallel()
 	s := newStory(t, nil)
 	s.recordPurchases(dayOf2025(time.April, 5), "a0")
-	s.archiveBefore("2025-05")
+	s.archiveBetweenRuns("2025-05")
 	s.importPastRun(dayOf2025(time.May, 10))
 	s.moveToState(experiment.StateStopped)
 	s.revise(func(d *experiment.Definition) {
@@ -172,7 +186,7 @@ func (s *story) importCorrectedOrders(ids ...string) {
 
 func TestRemoval_waitsForARunWithACorrectedOrder(t *testing.T) {
 	t.Parallel()
-	s := newStory(t, nil)
+	s := newStory(t, skipAdjustment) // An adjusted run would need April without the order too.
 	s.importPastRun(dayOf2025(time.May, 10))
 	s.importCorrectedOrders("a99")
 	ctx, expirer := t.Context(), s.newExpirer()
@@ -231,7 +245,7 @@ func TestRemoval_warnsOfASplitOrder(t *testing.T) {
 	t.Parallel()
 	s := newStory(t, nil)
 	s.importCorrectedOrders("a99", "not-enrolled")
-	files := s.archiveBefore("2025-05")
+	files := s.archiveBetweenRuns("2025-05")
 	s.importPastRun(dayOf2025(time.May, 10))
 	s.expectReport("11/100 60/100", "of 1 earlier order may count as new orders, because the events of 2025-04")
 	s.restore(files[0])

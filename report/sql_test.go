@@ -66,6 +66,8 @@ func newSQLStory(t *testing.T) sqlStory {
 			s.f.importEvents(t, bought, newRoundsEvent(id, s.at, float64(i)))
 		}
 	}
+	earlier := s.at.AddDate(0, 0, -2) // The queries omit the covariates if no unit has a history.
+	s.f.importEvents(t, purchase("blue0", earlier, 100, "EUR"), newRoundsEvent("blue0", earlier, 1))
 	e, err := s.f.Experiment(t.Context(), "button")
 	testkit.NoError(s.t, err)
 	s.oneExperiment = &oneExperiment{e}
@@ -94,6 +96,9 @@ func metricVariants() []experiment.Metric {
 		{Key: "retention", Kind: experiment.MetricRetention, Event: "rounds", Window: &experiment.Window{FromHours: 12, ToHours: 36}},
 		{Key: "funnel", Kind: experiment.MetricFunnel, Event: "purchase", Steps: &experiment.Steps{"rounds", "rounds"}, Where: mobile, Window: &experiment.Window{ToHours: 1}},
 		{Key: "quantile", Kind: experiment.MetricQuantile, Event: "rounds", Quantile: 0.5},
+		{Key: "order_quantile", Kind: experiment.MetricOrderQuantile, Event: "purchase", Quantile: 0.5},
+		{Key: "property_with_filter", Kind: experiment.MetricMean, Event: "purchase", Property: "weight", Filter: `device != "mobile" || weight > 2`},
+		{Key: "distinct", Kind: experiment.MetricDistinct, Event: "rounds", Property: "level"},
 	}
 }
 
@@ -109,6 +114,9 @@ func (s sqlStory) queryEvents() {
 	}
 	s.e.Metrics = metricVariants()[:1]
 	s.checkReportSQL("report_by_segment", report.Settings{By: "device"})
+	s.e.KeepAttributes = []string{"device"}
+	s.checkReportSQL("report_by_two_dimensions", report.Settings{By: "device," + content.ReturningDimension})
+	s.e.KeepAttributes = nil
 	s.checkReportSQL("report_by_day", report.Settings{Days: 1})
 	s.reportUnmatchedFilter()
 	s.reportLargeBreakdown()
@@ -230,6 +238,7 @@ func (s sqlStory) reportWithConcurrentExperiment() {
 	s.e.State, s.e.Run.StoppedAt = experiment.StateRunning, time.Time{}
 	testkit.Must(s.f.pool.Exec(s.t.Context(), `DELETE FROM frozen_result`))(s.t)
 	s.checkReportSQL("report_beside_another_with_aliases", report.Settings{})
+	s.checkReportSQL("report_by_another_experiment", report.Settings{By: content.ExperimentPrefix + "banner"})
 	banner, err := s.f.Experiment(s.t.Context(), "banner")
 	testkit.NoError(s.t, err)
 	banner.Treatments[1].Weight++
@@ -237,6 +246,7 @@ func (s sqlStory) reportWithConcurrentExperiment() {
 	testkit.Must(s.f.pool.Exec(s.t.Context(), `
 INSERT INTO assignment_conflict (run_id, unit_key, overridden) VALUES ($1, $2, true)`, s.e.Run.ID, [16]byte(unit("green1").Key())))(s.t)
 	testkit.Must(s.f.pool.Exec(s.t.Context(), `DELETE FROM alias; UPDATE assignment SET assigned_at = '2026-02-03T00:00:00Z'`))(s.t)
+	s.e.Run.Method.HistorySince = time.Date(2026, 2, 1, 0, 0, 0, 0, time.UTC) // The running experiment then allows archiving January.
 	s.checkReportSQL("report_beside_another", report.Settings{})
 	testkit.Must(report.Archive{DB: s.db, Experiments: s, Now: time.Now}.Prepare(s.t.Context(), []string{"2026-01"}))(s.t)
 	s.log.checkGolden(s.t, "archive_before_a_run")

@@ -83,9 +83,12 @@ func (w *world) randomMetric(kind experiment.MetricTraits) experiment.Metric {
 	m := experiment.Metric{Key: string(kind.Kind), Kind: kind.Kind, Event: pick(w, "purchase", "rounds", "rounds"), SkipUnsigned: pick(w, false, false, true)}
 	m.Where = pick(w, nil, nil, nil, &experiment.Conditions{"device": experiment.StringValue("it's $1")}, &experiment.Conditions{"page": experiment.IntValue(4)})
 	m.Window = pick(w, nil, nil, nil, &experiment.Window{ToHours: 30.5}, &experiment.Window{FromHours: 1, ToHours: 48})
-	switch {
-	case kind.Money:
+	if kind.Money {
 		m.Event = "purchase"
+	}
+	switch {
+	case kind.Distinct == experiment.DistinctProperty:
+		m.Property = pick(w, "device", "page", "city")
 	case kind.Quantile:
 		m.Quantile, m.Window, m.Observed = pick(w, 0.5, 0.7), nil, true
 	case kind.LaterWindow:

@@ -144,7 +144,7 @@ func (s legacySource) Sums(ctx context.Context, m experiment.Metric, caps analys
 SELECT treatment, nullif(currency, ''), sum(counted), sum(converted), sum(capped), sum(sum)::text, sum(squares)::text,
 	sum(others), sum(alone), sum(other)::text, sum(other_squares)::text, sum(products)::text, sum(paired)::text,
 	sum(before_exposure), sum(after_stop), sum(without_value), sum(corrected), sum(cancelled), sum(without_order), sum(out_of_range),
-	sum(volume), sum(unsigned)
+	sum(volume), sum(unsigned), '{}'::jsonb AS history
 FROM kept_sum
 WHERE run_id = $1 AND property = '' AND metric = $2 AND hour < coalesce($3::timestamptz, 'infinity')
 GROUP BY treatment, currency ORDER BY treatment, currency COLLATE "C"`, s.Run, number, cutoff) // CollectRows returns the error.

@@ -32,7 +32,56 @@ SELECT min(greatest(a.exposed_at, a.assigned_at)) AS earliest FROM (SELECT * FRO
 
 SELECT $1 + coalesce((SELECT revision FROM run_need WHERE run_id = $2), 0);
 
--- $2 = -1m0s, $3 = visit, $6 = -336h0m0s
+-- $2 = visit, $5 = -2160h0m0s, $7 = -2160h0m0s, $8 = -1m0s, $9 = -336h0m0s
+SELECT treatment AS cell, 0 AS period, concat_ws(',', sum(z0), sum(z1), sum(z2), sum(z3), sum(z4), sum(z5), sum(z0 * z0), sum(z0 * z1), sum(z0 * z2), sum(z0 * z3), sum(z0 * z4), sum(z0 * z5), sum(z1 * z1), sum(z1 * z2), sum(z1 * z3), sum(z1 * z4), sum(z1 * z5), sum(z2 * z2), sum(z2 * z3), sum(z2 * z4), sum(z2 * z5), sum(z3 * z3), sum(z3 * z4), sum(z3 * z5), sum(z4 * z4), sum(z4 * z5), sum(z5 * z5)) AS moments
+FROM (SELECT unit_key, treatment, exposed, least(recent, 2000000000)::bigint AS z0, least(events, 1)::bigint AS z1, least(events, 2000000000)::bigint AS z2, floor(sqrt(least(events, 2000000000) * 10000))::bigint AS z3, least(greatest(amount, -2000000000), 2000000000)::bigint AS z4, floor(sqrt(greatest(least(greatest(amount, -2000000000), 2000000000), 0) * 100))::bigint AS z5 FROM (
+    SELECT unit_key, treatment, exposed, count(*) FILTER (WHERE is_counted) AS events, least(greatest(sum(amount), -9e15), 9e15)::bigint AS amount,
+      count(*) FILTER (WHERE is_counted AND occurred_at >= exposed + $9::interval) AS recent
+    FROM (
+      SELECT unit_key, treatment, exposed, occurred_at, true AS is_counted, floor(least(greatest(coalesce(value, 0), -20000000), 20000000) * 100)::bigint AS amount
+      FROM (
+        SELECT *, CASE WHEN late THEN 'after' WHEN occurred_at < exposed + $7::interval THEN 'outside' WHEN occurred_at >= exposed + $8::interval THEN 'outside' ELSE 'counts' END AS timing,
+          (abs(coalesce(value, 0)) > 1e+19) AS too_large, 0 AS period
+        FROM (
+          SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, e.occurred_at > $4::timestamptz AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.value, e.value::text::numeric AS digits, 0 AS scale
+          FROM event e JOIN (
+            SELECT listed.* FROM (
+              SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
+                greatest(a.exposed_at, a.assigned_at) AS exposed
+              FROM (
+                SELECT *, unit_key AS id FROM (
+                  SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
+                  FROM assignment a
+                  LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
+                  WHERE a.run_id = $1 AND NOT EXISTS (SELECT 1 FROM alias m WHERE m.unit_key = a.unit_key)) s
+                UNION ALL
+                SELECT p.*, m.unit_key FROM (
+                  SELECT person AS unit_key, treatment, version, min(assigned_at) AS assigned_at,
+                    min(exposed_at) FILTER (WHERE had = treatment) AS exposed_at
+                  FROM (
+                    SELECT m.person, a.treatment AS had, a.assigned_at,
+                      first_value(a.treatment) OVER age AS treatment, first_value(a.version) OVER age AS version,
+                      CASE WHEN x.exposed_at IS NOT NULL THEN greatest(x.exposed_at, a.assigned_at) END AS exposed_at
+                    FROM alias m
+                    JOIN assignment a ON a.unit_key = m.unit_key
+                    LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
+                    WHERE a.run_id = $1
+                    WINDOW age AS (PARTITION BY m.person ORDER BY a.assigned_at, a.treatment, a.version)
+                  ) merged
+                  GROUP BY person, treatment, version) p JOIN alias m ON m.person = p.unit_key
+              ) a
+              WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion UNION ALL SELECT m.person FROM (SELECT unit_key FROM exclusion) listed JOIN alias m USING (unit_key)) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1 UNION ALL SELECT m.person FROM (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1) listed JOIN alias m USING (unit_key)) AND greatest(a.exposed_at, a.assigned_at) <= $3::timestamptz) listed JOIN (
+              SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
+              FROM assignment a
+              LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
+              WHERE a.run_id = $1) a ON a.unit_key = listed.id
+            WHERE a.exposed_at IS NOT NULL AND greatest(a.exposed_at, a.assigned_at) <= listed.exposed) a ON a.id = e.unit_key
+          WHERE e.type = $2::text AND e.occurred_at >= a.exposed + $5::interval AND NOT (e.sender IS NOT DISTINCT FROM 3) AND (e.properties IS NOT NULL AND e.properties @> $6::jsonb)) seen) timed WHERE timing = 'counts') earlier
+    GROUP BY unit_key, treatment, exposed) totals) history
+WHERE true
+GROUP BY 1, 2;
+
+-- $2 = visit, $5 = -336h0m0s, $7 = -1m0s
 SELECT period, treatment AS cell, currency, coalesce(sum(counted), 0)::bigint AS counted, count(*) FILTER (WHERE acted) AS converted,
   coalesce(sum(amount), 0)::text AS sum, coalesce(sum(amount * amount), 0)::text AS squares, count(*) FILTER (WHERE is_capped) AS capped,
   coalesce(sum(volume), 0)::text AS exact_volume, coalesce(sum(unsigned), 0)::text AS exact_unsigned,
@@ -61,10 +110,10 @@ FROM (
             SELECT unit_key, treatment, timing, too_large, unsigned, period, scale,
               count(*)::integer AS events, count(value)::integer AS valued, sum(digits) AS digits, sum(abs(digits)) AS magnitude
             FROM (
-              SELECT *, CASE WHEN late THEN 'after' WHEN occurred_at < exposed + $2::interval THEN 'before' ELSE 'counts' END AS timing,
+              SELECT *, CASE WHEN late THEN 'after' WHEN occurred_at < exposed + $7::interval THEN 'before' ELSE 'counts' END AS timing,
                 (abs(coalesce(value, 0)) > 1e+19) AS too_large, 0 AS period
               FROM (
-                SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, e.occurred_at > $5::timestamptz AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.value, e.value::text::numeric AS digits, 0 AS scale
+                SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, e.occurred_at > $4::timestamptz AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.value, e.value::text::numeric AS digits, 0 AS scale
                 FROM event e JOIN (
                   SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
                     greatest(a.exposed_at, a.assigned_at) AS exposed
@@ -90,15 +139,15 @@ FROM (
                       ) merged
                       GROUP BY person, treatment, version) p JOIN alias m ON m.person = p.unit_key
                   ) a
-                  WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion UNION ALL SELECT m.person FROM (SELECT unit_key FROM exclusion) listed JOIN alias m USING (unit_key)) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1 UNION ALL SELECT m.person FROM (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1) listed JOIN alias m USING (unit_key)) AND greatest(a.exposed_at, a.assigned_at) <= $4::timestamptz) a ON a.id = e.unit_key
-                WHERE e.type = $3::text AND e.occurred_at >= a.exposed + $6::interval AND NOT (e.sender IS NOT DISTINCT FROM 3) AND (e.properties IS NOT NULL AND e.properties @> $7::jsonb)) seen) timed
+                  WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion UNION ALL SELECT m.person FROM (SELECT unit_key FROM exclusion) listed JOIN alias m USING (unit_key)) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1 UNION ALL SELECT m.person FROM (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1) listed JOIN alias m USING (unit_key)) AND greatest(a.exposed_at, a.assigned_at) <= $3::timestamptz) a ON a.id = e.unit_key
+                WHERE e.type = $2::text AND e.occurred_at >= a.exposed + $5::interval AND NOT (e.sender IS NOT DISTINCT FROM 3) AND (e.properties IS NOT NULL AND e.properties @> $6::jsonb)) seen) timed
             GROUP BY unit_key, treatment, timing, too_large, unsigned, period, scale) grouped) judged) act
       WHERE period IS NOT NULL
       GROUP BY unit_key, treatment, period, currency) unit) unit
 ) unit
 GROUP BY period, treatment, currency, is_capped;
 
--- $2 = -336h0m0s, $3 = -1m0s, $4 = visit, $7 = -336h0m0s
+-- $2 = visit, $5 = -336h0m0s, $7 = -336h0m0s, $8 = -1m0s
 SELECT period, treatment AS cell, currency, coalesce(sum(counted), 0)::bigint AS counted, count(*) FILTER (WHERE acted) AS converted,
   coalesce(sum(amount), 0)::text AS sum, coalesce(sum(amount * amount), 0)::text AS squares, count(*) FILTER (WHERE is_capped) AS capped,
   coalesce(sum(volume), 0)::text AS exact_volume, coalesce(sum(unsigned), 0)::text AS exact_unsigned,
@@ -127,10 +176,10 @@ FROM (
             SELECT unit_key, treatment, timing, too_large, unsigned, period, scale,
               count(*)::integer AS events, count(value)::integer AS valued, sum(digits) AS digits, sum(abs(digits)) AS magnitude
             FROM (
-              SELECT *, CASE WHEN late THEN 'after' WHEN occurred_at < exposed + $2::interval THEN 'before' WHEN occurred_at >= exposed + $3::interval THEN 'outside' ELSE 'counts' END AS timing,
+              SELECT *, CASE WHEN late THEN 'after' WHEN occurred_at < exposed + $7::interval THEN 'before' WHEN occurred_at >= exposed + $8::interval THEN 'outside' ELSE 'counts' END AS timing,
                 (abs(coalesce(value, 0)) > 1e+19) AS too_large, 0 AS period
               FROM (
-                SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, e.occurred_at > $6::timestamptz AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.value, e.value::text::numeric AS digits, 0 AS scale
+                SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, e.occurred_at > $4::timestamptz AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.value, e.value::text::numeric AS digits, 0 AS scale
                 FROM event e JOIN (
                   SELECT listed.* FROM (
                     SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
@@ -157,13 +206,13 @@ FROM (
                         ) merged
                         GROUP BY person, treatment, version) p JOIN alias m ON m.person = p.unit_key
                     ) a
-                    WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion UNION ALL SELECT m.person FROM (SELECT unit_key FROM exclusion) listed JOIN alias m USING (unit_key)) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1 UNION ALL SELECT m.person FROM (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1) listed JOIN alias m USING (unit_key)) AND greatest(a.exposed_at, a.assigned_at) <= $5::timestamptz) listed JOIN (
+                    WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion UNION ALL SELECT m.person FROM (SELECT unit_key FROM exclusion) listed JOIN alias m USING (unit_key)) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1 UNION ALL SELECT m.person FROM (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1) listed JOIN alias m USING (unit_key)) AND greatest(a.exposed_at, a.assigned_at) <= $3::timestamptz) listed JOIN (
                     SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
                     FROM assignment a
                     LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
                     WHERE a.run_id = $1) a ON a.unit_key = listed.id
                   WHERE a.exposed_at IS NOT NULL AND greatest(a.exposed_at, a.assigned_at) <= listed.exposed) a ON a.id = e.unit_key
-                WHERE e.type = $4::text AND e.occurred_at >= a.exposed + $7::interval AND NOT (e.sender IS NOT DISTINCT FROM 3) AND (e.properties IS NOT NULL AND e.properties @> $8::jsonb)) seen) timed
+                WHERE e.type = $2::text AND e.occurred_at >= a.exposed + $5::interval AND NOT (e.sender IS NOT DISTINCT FROM 3) AND (e.properties IS NOT NULL AND e.properties @> $6::jsonb)) seen) timed
             GROUP BY unit_key, treatment, timing, too_large, unsigned, period, scale) grouped) judged) act
       WHERE period IS NOT NULL
       GROUP BY unit_key, treatment, period, currency) unit) unit

@@ -13,7 +13,7 @@ FROM (
   FROM (SELECT *, false AS is_capped FROM (
       SELECT *, CASE sign WHEN 1 THEN begins ELSE ends END AS period
       FROM (
-        SELECT treatment, currency, bool_or(acted) OVER past AS acted, sum(counted) OVER past AS counted, sum(value) OVER past AS value,
+        SELECT unit_key, treatment, currency, bool_or(acted) OVER past AS acted, sum(counted) OVER past AS counted, sum(value) OVER past AS value,
           sum(other) OVER past AS other, 0 AS before_exposure, 0 AS after_stop, 0 AS without_value,
           0 AS corrected, 0 AS cancelled, 0 AS without_order,
           0 AS out_of_range, 0 AS volume, 0 AS unsigned, period AS begins, lead(period) OVER past AS ends

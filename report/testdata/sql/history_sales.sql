@@ -1,41 +1,171 @@
--- $3 = 5m0s, $4 = 999.999ms, $5 = -1m0s
+-- $3 = -1m0s, $4 = -1m0s, $5 = 5m0s, $6 = -1m0s, $7 = 999.999ms, $8 = 1ms, $9 = 999.999ms, $10 = -1m0s, $11 = -2160h0m0s, $12 = -1m0s, $13 = -336h0m0s
+SELECT treatment AS cell, width_bucket(greatest(exposed, exposed), $2::timestamptz[]) AS period, concat_ws(',', sum(z0), sum(z1), sum(z2), sum(z3), sum(z4), sum(z5), sum(z0 * z0), sum(z0 * z1), sum(z0 * z2), sum(z0 * z3), sum(z0 * z4), sum(z0 * z5), sum(z1 * z1), sum(z1 * z2), sum(z1 * z3), sum(z1 * z4), sum(z1 * z5), sum(z2 * z2), sum(z2 * z3), sum(z2 * z4), sum(z2 * z5), sum(z3 * z3), sum(z3 * z4), sum(z3 * z5), sum(z4 * z4), sum(z4 * z5), sum(z5 * z5)) AS moments
+FROM (SELECT unit_key, treatment, exposed, least(recent, 2000000000)::bigint AS z0, least(events, 1)::bigint AS z1, least(events, 2000000000)::bigint AS z2, floor(sqrt(least(events, 2000000000) * 10000))::bigint AS z3, least(greatest(amount, -2000000000), 2000000000)::bigint AS z4, floor(sqrt(greatest(least(greatest(amount, -2000000000), 2000000000), 0) * 100))::bigint AS z5 FROM (
+    SELECT unit_key, treatment, exposed, count(*) FILTER (WHERE is_counted) AS events, least(greatest(sum(amount), -9e15), 9e15)::bigint AS amount,
+      count(*) FILTER (WHERE is_counted AND occurred_at >= exposed + $13::interval) AS recent
+    FROM (
+      SELECT unit_key, treatment, exposed, placed_at AS occurred_at, stands AND NOT cancelled AS is_counted,
+        CASE WHEN is_void THEN 0 ELSE items_total - coalesce(discounts, 0) END AS amount
+      FROM (
+        SELECT *, CASE WHEN is_late OR placed_at > exposed + $10::interval THEN 'after' WHEN out_of_range THEN 'out of range'
+          WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < exposed + $11::interval THEN 'outside' WHEN placed_at >= exposed + $12::interval THEN 'outside'
+          WHEN overruled OR NOT (stands OR comes_off) THEN 'corrected' ELSE 'counts' END AS fate,
+          stands AND is_void AS cancelled
+        FROM (
+          SELECT *, items_total < 0 AND NOT overruled AND bool_or(stands AND items_total = 0) OVER whole IS NOT TRUE AS comes_off,
+            bool_or(stands AND (items_total = 0 AND (purchases > 1 OR (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OR refunds + items_total <= greatest(0, refunded_discounts + coalesce(discounts, 0)) AND refunds < 0)) OVER whole IS TRUE AS is_void
+          FROM (
+            SELECT *, CASE WHEN first_at <= earliest + $5::interval THEN first_at
+              ELSE coalesce(earliest, CASE WHEN order_id IS NULL THEN occurred_at END) END AS placed_at,
+              items_total >= 0 AND 1 = row_number() OVER (
+                PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late
+              ORDER BY overruled, items_total >= 0 DESC, items_total = 0 AND (occurred_at = latest OR sequence_at = last_sent) DESC,
+                occurred_at >= latest - $5::interval DESC, sequence_at DESC, occurred_at DESC, id) AS stands
+            FROM (
+              SELECT *, count(*) FILTER (WHERE came_first OR NOT overruled) OVER whole AS purchases,
+                sum(items_total) FILTER (WHERE items_total < 0 AND NOT overruled) OVER same_currency AS refunds,
+                sum(coalesce(discounts, 0)) FILTER (WHERE items_total < 0 AND NOT overruled) OVER same_currency AS refunded_discounts,
+                min(occurred_at) FILTER (WHERE items_total >= 0 AND came_first) OVER whole AS first_at,
+                min(occurred_at) FILTER (WHERE items_total >= 0 AND (came_first OR NOT overruled)) OVER whole AS earliest,
+                max(occurred_at) FILTER (WHERE items_total >= 0 AND NOT overruled) OVER whole AS latest,
+                max(sequence_at) FILTER (WHERE items_total >= 0 AND NOT overruled) OVER whole AS last_sent
+              FROM (
+                SELECT *, distrusted OR superseded AS overruled
+                FROM (
+                  SELECT *, (sender > min(coalesce(sender, 1)) FILTER (WHERE items_total >= 0) OVER whole) IS TRUE AS distrusted,
+                    (items_total >= 0 AND sequence_at < max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole
+                      OR items_total > 0 AND occurred_at + $9::interval < max(valid_from) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole AND is_unstamped AND valid_from IS NULL AND substr(id::text, 15, 1) <> '5') IS TRUE AS superseded,
+                    sequence_at = min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole AS sent_first,
+                    sequence_at = coalesce(max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole,
+                      min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole) AS came_first
+                  FROM (
+                    SELECT *, (late OR sequence_at > exposed + $6::interval AND items_total >= 0 AND valid_from IS NULL
+                        AND sequence_at > min(sequence_at) FILTER (WHERE (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER (alike ORDER BY occurred_at RANGE BETWEEN $7::interval PRECEDING AND $7::interval FOLLOWING)
+                        AND sequence_at > min(sequence_at) FILTER (WHERE (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER alike + $8::interval) IS TRUE AS is_late
+                    FROM (SELECT *, (greatest(items_total, discounts, 0) > 100000000000000 OR least(items_total, discounts, 0) < -100000000000000) AS out_of_range FROM (
+                        SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, coalesce(e.valid_from, e.occurred_at) > exposed + $4::interval AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.id, coalesce(e.created_at, e.received_at) AS sequence_at, e.created_at IS NULL AS is_unstamped, e.valid_from,
+                          e.items_total, e.discounts, e.currency, e.order_id, e.sender, e.value, e.value::text::numeric AS digits, 0 AS scale
+                        FROM event e JOIN (
+                          SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
+                            greatest(a.exposed_at, a.assigned_at) AS exposed
+                          FROM (SELECT *, unit_key AS id FROM (
+                              SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
+                              FROM assignment a
+                              LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
+                              WHERE a.run_id = $1) s) a
+                          WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
+                        WHERE (e.type = 'purchase' OR e.type = '(moved purchase)' AND (e.valid_until > exposed + $3::interval))) e) dated
+                    WINDOW alike AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, items_total >= 0, coalesce(sender, 1))) sent
+                  WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)
+                ) marked) seen
+              WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late), same_currency AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late, currency)
+            ) timed) ranked
+          WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)) purchase) judged WHERE fate = 'counts') earlier
+    GROUP BY unit_key, treatment, exposed) totals) history
+WHERE true
+GROUP BY 1, 2;
+
+-- $3 = 5m0s, $4 = 999.999ms, $5 = -1m0s, $6 = -1m0s, $7 = -1m0s, $8 = 5m0s, $9 = -1m0s, $10 = 999.999ms, $11 = 1ms, $12 = 999.999ms, $13 = -1m0s, $14 = -2160h0m0s, $15 = -1m0s, $16 = -336h0m0s
 SELECT period, sign, treatment AS cell, currency, coalesce(sum(counted), 0)::bigint AS counted, count(*) FILTER (WHERE acted) AS converted,
   coalesce(sum(amount), 0)::text AS sum, coalesce(sum(amount * amount), 0)::text AS squares, count(*) FILTER (WHERE is_capped) AS capped,
   coalesce(sum(volume), 0)::text AS exact_volume, coalesce(sum(unsigned), 0)::text AS exact_unsigned,
   coalesce(sum(before_exposure), 0)::bigint AS before_exposure, coalesce(sum(after_stop), 0)::bigint AS after_stop, coalesce(sum(without_value), 0)::bigint AS without_value,
   coalesce(sum(corrected), 0)::bigint AS corrected, coalesce(sum(cancelled), 0)::bigint AS cancelled, coalesce(sum(without_order), 0)::bigint AS without_order,
-  coalesce(sum(out_of_range), 0)::bigint AS out_of_range
+  coalesce(sum(out_of_range), 0)::bigint AS out_of_range,
+  concat_ws(',', coalesce(sum(amount * z0), 0)::text, coalesce(sum(amount * z1), 0)::text, coalesce(sum(amount * z2), 0)::text, coalesce(sum(amount * z3), 0)::text, coalesce(sum(amount * z4), 0)::text, coalesce(sum(amount * z5), 0)::text) AS with_value
 FROM (
   SELECT *, CASE WHEN is_capped THEN 1 ELSE value END AS amount
   FROM (SELECT *, false AS is_capped FROM (
-      SELECT *, CASE sign WHEN 1 THEN begins ELSE ends END AS period
+      SELECT unit.*, z0, z1, z2, z3, z4, z5
       FROM (
-        SELECT treatment, currency, bool_or(acted) OVER past AS acted, sum(counted) OVER past AS counted, sum(value) OVER past AS value,
-          0 AS before_exposure, 0 AS after_stop, 0 AS without_value,
-          0 AS corrected, 0 AS cancelled, 0 AS without_order,
-          0 AS out_of_range, 0 AS volume, 0 AS unsigned, period AS begins, lead(period) OVER past AS ends
+        SELECT *, CASE sign WHEN 1 THEN begins ELSE ends END AS period
         FROM (
-          SELECT unit_key, treatment, currency, period, bool_or(acted) AS acted,
-            sum(events) FILTER (WHERE fate = 'counts') AS counted, coalesce(sum(value) FILTER (WHERE fate = 'counts'), 0) AS value
+          SELECT unit_key, treatment, currency, bool_or(acted) OVER past AS acted, sum(counted) OVER past AS counted, sum(value) OVER past AS value,
+            0 AS before_exposure, 0 AS after_stop, 0 AS without_value,
+            0 AS corrected, 0 AS cancelled, 0 AS without_order,
+            0 AS out_of_range, 0 AS volume, 0 AS unsigned, period AS begins, lead(period) OVER past AS ends
           FROM (
-            SELECT unit_key, treatment, currency::text AS currency, fate, fate = 'counts' AND stands AND NOT cancelled AS acted, cancelled,
-              width_bucket(greatest(exposed, placed_at), $2::timestamptz[]) AS period, unsigned, 1 AS events, (items_total::numeric - coalesce(discounts, 0) IS NOT NULL)::integer AS valued,
-              CASE WHEN is_void THEN 0 ELSE items_total::numeric - coalesce(discounts, 0) END AS value, abs(CASE WHEN is_void THEN 0 ELSE items_total::numeric - coalesce(discounts, 0) END) AS magnitude, scale
+            SELECT unit_key, treatment, currency, period, bool_or(acted) AS acted,
+              sum(events) FILTER (WHERE fate = 'counts') AS counted, coalesce(sum(value) FILTER (WHERE fate = 'counts'), 0) AS value
             FROM (
-              SELECT *, CASE WHEN is_late OR false THEN 'after' WHEN out_of_range THEN 'out of range'
-                WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < exposed + $5::interval THEN 'before'
+              SELECT unit_key, treatment, currency::text AS currency, fate, fate = 'counts' AND stands AND NOT cancelled AS acted, cancelled,
+                width_bucket(greatest(exposed, placed_at), $2::timestamptz[]) AS period, unsigned, 1 AS events, (items_total::numeric - coalesce(discounts, 0) IS NOT NULL)::integer AS valued,
+                CASE WHEN is_void THEN 0 ELSE items_total::numeric - coalesce(discounts, 0) END AS value, abs(CASE WHEN is_void THEN 0 ELSE items_total::numeric - coalesce(discounts, 0) END) AS magnitude, scale
+              FROM (
+                SELECT *, CASE WHEN is_late OR false THEN 'after' WHEN out_of_range THEN 'out of range'
+                  WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < exposed + $5::interval THEN 'before'
+                  WHEN overruled OR NOT (stands OR comes_off) THEN 'corrected' ELSE 'counts' END AS fate,
+                  stands AND is_void AS cancelled
+                FROM (
+                  SELECT *, items_total < 0 AND NOT overruled AND bool_or(stands AND items_total = 0) OVER whole IS NOT TRUE AS comes_off,
+                    bool_or(stands AND (items_total = 0 AND (purchases > 1 OR (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OR refunds + items_total <= greatest(0, refunded_discounts + coalesce(discounts, 0)) AND refunds < 0)) OVER whole IS TRUE AS is_void
+                  FROM (
+                    SELECT *, CASE WHEN first_at <= earliest + $3::interval THEN first_at
+                      ELSE coalesce(earliest, CASE WHEN order_id IS NULL THEN occurred_at END) END AS placed_at,
+                      items_total >= 0 AND 1 = row_number() OVER (
+                        PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late
+                      ORDER BY overruled, items_total >= 0 DESC, items_total = 0 AND (occurred_at = latest OR sequence_at = last_sent) DESC,
+                        occurred_at >= latest - $3::interval DESC, sequence_at DESC, occurred_at DESC, id) AS stands
+                    FROM (
+                      SELECT *, count(*) FILTER (WHERE came_first OR NOT overruled) OVER whole AS purchases,
+                        sum(items_total) FILTER (WHERE items_total < 0 AND NOT overruled) OVER same_currency AS refunds,
+                        sum(coalesce(discounts, 0)) FILTER (WHERE items_total < 0 AND NOT overruled) OVER same_currency AS refunded_discounts,
+                        min(occurred_at) FILTER (WHERE items_total >= 0 AND came_first) OVER whole AS first_at,
+                        min(occurred_at) FILTER (WHERE items_total >= 0 AND (came_first OR NOT overruled)) OVER whole AS earliest,
+                        max(occurred_at) FILTER (WHERE items_total >= 0 AND NOT overruled) OVER whole AS latest,
+                        max(sequence_at) FILTER (WHERE items_total >= 0 AND NOT overruled) OVER whole AS last_sent
+                      FROM (
+                        SELECT *, distrusted OR superseded AS overruled
+                        FROM (
+                          SELECT *, (sender > min(coalesce(sender, 1)) FILTER (WHERE items_total >= 0) OVER whole) IS TRUE AS distrusted,
+                            (items_total >= 0 AND sequence_at < max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole
+                              OR items_total > 0 AND occurred_at + $4::interval < max(valid_from) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole AND is_unstamped AND valid_from IS NULL AND substr(id::text, 15, 1) <> '5') IS TRUE AS superseded,
+                            sequence_at = min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole AS sent_first,
+                            sequence_at = coalesce(max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole,
+                              min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole) AS came_first
+                          FROM (SELECT *, late AS is_late FROM (SELECT *, (greatest(items_total, discounts, 0) > 100000000000000 OR least(items_total, discounts, 0) < -100000000000000) AS out_of_range FROM (
+                                SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.id, coalesce(e.created_at, e.received_at) AS sequence_at, e.created_at IS NULL AS is_unstamped, e.valid_from,
+                                  e.items_total, e.discounts, e.currency, e.order_id, e.sender, e.value, e.value::text::numeric AS digits, 0 AS scale
+                                FROM event e JOIN (
+                                  SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
+                                    greatest(a.exposed_at, a.assigned_at) AS exposed
+                                  FROM (SELECT *, unit_key AS id FROM (
+                                      SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
+                                      FROM assignment a
+                                      LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
+                                      WHERE a.run_id = $1) s) a
+                                  WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
+                                WHERE e.type = 'purchase') e) dated) sent
+                          WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)
+                        ) marked) seen
+                      WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late), same_currency AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late, currency)
+                    ) timed) ranked
+                  WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)) purchase) a WHERE true) act
+            WHERE fate IN ('counts', 'other', 'pair')
+            GROUP BY unit_key, treatment, currency, period
+          ) did
+          WINDOW past AS (PARTITION BY unit_key, treatment, currency ORDER BY period)) did, (VALUES (1), (-1)) change (sign)
+        WHERE (sign = 1 OR ends IS NOT NULL) AND begins IS DISTINCT FROM ends) unit FULL JOIN (SELECT unit_key, treatment, exposed, least(recent, 2000000000)::bigint AS z0, least(events, 1)::bigint AS z1, least(events, 2000000000)::bigint AS z2, floor(sqrt(least(events, 2000000000) * 10000))::bigint AS z3, least(greatest(amount, -2000000000), 2000000000)::bigint AS z4, floor(sqrt(greatest(least(greatest(amount, -2000000000), 2000000000), 0) * 100))::bigint AS z5 FROM (
+          SELECT unit_key, treatment, exposed, count(*) FILTER (WHERE is_counted) AS events, least(greatest(sum(amount), -9e15), 9e15)::bigint AS amount,
+            count(*) FILTER (WHERE is_counted AND occurred_at >= exposed + $16::interval) AS recent
+          FROM (
+            SELECT unit_key, treatment, exposed, placed_at AS occurred_at, stands AND NOT cancelled AS is_counted,
+              CASE WHEN is_void THEN 0 ELSE items_total - coalesce(discounts, 0) END AS amount
+            FROM (
+              SELECT *, CASE WHEN is_late OR placed_at > exposed + $13::interval THEN 'after' WHEN out_of_range THEN 'out of range'
+                WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < exposed + $14::interval THEN 'outside' WHEN placed_at >= exposed + $15::interval THEN 'outside'
                 WHEN overruled OR NOT (stands OR comes_off) THEN 'corrected' ELSE 'counts' END AS fate,
                 stands AND is_void AS cancelled
               FROM (
                 SELECT *, items_total < 0 AND NOT overruled AND bool_or(stands AND items_total = 0) OVER whole IS NOT TRUE AS comes_off,
                   bool_or(stands AND (items_total = 0 AND (purchases > 1 OR (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OR refunds + items_total <= greatest(0, refunded_discounts + coalesce(discounts, 0)) AND refunds < 0)) OVER whole IS TRUE AS is_void
                 FROM (
-                  SELECT *, CASE WHEN first_at <= earliest + $3::interval THEN first_at
+                  SELECT *, CASE WHEN first_at <= earliest + $8::interval THEN first_at
                     ELSE coalesce(earliest, CASE WHEN order_id IS NULL THEN occurred_at END) END AS placed_at,
                     items_total >= 0 AND 1 = row_number() OVER (
                       PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late
                     ORDER BY overruled, items_total >= 0 DESC, items_total = 0 AND (occurred_at = latest OR sequence_at = last_sent) DESC,
-                      occurred_at >= latest - $3::interval DESC, sequence_at DESC, occurred_at DESC, id) AS stands
+                      occurred_at >= latest - $8::interval DESC, sequence_at DESC, occurred_at DESC, id) AS stands
                   FROM (
                     SELECT *, count(*) FILTER (WHERE came_first OR NOT overruled) OVER whole AS purchases,
                       sum(items_total) FILTER (WHERE items_total < 0 AND NOT overruled) OVER same_currency AS refunds,
@@ -49,12 +179,16 @@ FROM (
                       FROM (
                         SELECT *, (sender > min(coalesce(sender, 1)) FILTER (WHERE items_total >= 0) OVER whole) IS TRUE AS distrusted,
                           (items_total >= 0 AND sequence_at < max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole
-                            OR items_total > 0 AND occurred_at + $4::interval < max(valid_from) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole AND is_unstamped AND valid_from IS NULL AND substr(id::text, 15, 1) <> '5') IS TRUE AS superseded,
+                            OR items_total > 0 AND occurred_at + $12::interval < max(valid_from) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole AND is_unstamped AND valid_from IS NULL AND substr(id::text, 15, 1) <> '5') IS TRUE AS superseded,
                           sequence_at = min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole AS sent_first,
                           sequence_at = coalesce(max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole,
                             min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole) AS came_first
-                        FROM (SELECT *, late AS is_late FROM (SELECT *, (greatest(items_total, discounts, 0) > 100000000000000 OR least(items_total, discounts, 0) < -100000000000000) AS out_of_range FROM (
-                              SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.id, coalesce(e.created_at, e.received_at) AS sequence_at, e.created_at IS NULL AS is_unstamped, e.valid_from,
+                        FROM (
+                          SELECT *, (late OR sequence_at > exposed + $9::interval AND items_total >= 0 AND valid_from IS NULL
+                              AND sequence_at > min(sequence_at) FILTER (WHERE (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER (alike ORDER BY occurred_at RANGE BETWEEN $10::interval PRECEDING AND $10::interval FOLLOWING)
+                              AND sequence_at > min(sequence_at) FILTER (WHERE (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER alike + $11::interval) IS TRUE AS is_late
+                          FROM (SELECT *, (greatest(items_total, discounts, 0) > 100000000000000 OR least(items_total, discounts, 0) < -100000000000000) AS out_of_range FROM (
+                              SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, coalesce(e.valid_from, e.occurred_at) > exposed + $7::interval AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.id, coalesce(e.created_at, e.received_at) AS sequence_at, e.created_at IS NULL AS is_unstamped, e.valid_from,
                                 e.items_total, e.discounts, e.currency, e.order_id, e.sender, e.value, e.value::text::numeric AS digits, 0 AS scale
                               FROM event e JOIN (
                                 SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
@@ -65,16 +199,14 @@ FROM (
                                     LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
                                     WHERE a.run_id = $1) s) a
                                 WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
-                              WHERE e.type = 'purchase') e) dated) sent
+                              WHERE (e.type = 'purchase' OR e.type = '(moved purchase)' AND (e.valid_until > exposed + $6::interval))) e) dated
+                          WINDOW alike AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, items_total >= 0, coalesce(sender, 1))) sent
                         WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)
                       ) marked) seen
                     WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late), same_currency AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late, currency)
                   ) timed) ranked
-                WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)) purchase) a WHERE true) act
-          WHERE fate IN ('counts', 'other', 'pair')
-          GROUP BY unit_key, treatment, currency, period
-        ) did
-        WINDOW past AS (PARTITION BY unit_key, treatment, currency ORDER BY period)) did, (VALUES (1), (-1)) change (sign)
-      WHERE (sign = 1 OR ends IS NOT NULL) AND begins IS DISTINCT FROM ends) unit) unit
+                WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)) purchase) judged WHERE fate = 'counts') earlier
+          GROUP BY unit_key, treatment, exposed) totals) history ON history.unit_key = unit.unit_key
+      WHERE coalesce(unit.treatment, -1) >= 0) unit) unit
 ) unit
 GROUP BY period, sign, treatment, currency, is_capped;

@@ -41,7 +41,7 @@ FROM (SELECT *, NOT excluded AND ($3::boolean OR NOT conflicting) AS counts FROM
 GROUP BY 1, 2, 3
 ORDER BY 1, 2, 3;
 
--- $2 = 0s, $3 = visit, $6 = -336h0m0s
+-- $2 = visit, $5 = -336h0m0s, $7 = 0s
 SELECT period, treatment AS cell, currency, coalesce(sum(counted), 0)::bigint AS counted, count(*) FILTER (WHERE acted) AS converted,
   coalesce(sum(amount), 0)::text AS sum, coalesce(sum(amount * amount), 0)::text AS squares, count(*) FILTER (WHERE is_capped) AS capped,
   coalesce(sum(volume), 0)::text AS exact_volume, coalesce(sum(unsigned), 0)::text AS exact_unsigned,
@@ -70,10 +70,10 @@ FROM (
             SELECT unit_key, treatment, timing, too_large, unsigned, period, scale,
               count(*)::integer AS events, count(value)::integer AS valued, sum(digits) AS digits, sum(abs(digits)) AS magnitude
             FROM (
-              SELECT *, CASE WHEN late THEN 'after' WHEN occurred_at < exposed + $2::interval THEN 'before' ELSE 'counts' END AS timing,
+              SELECT *, CASE WHEN late THEN 'after' WHEN occurred_at < exposed + $7::interval THEN 'before' ELSE 'counts' END AS timing,
                 (abs(coalesce(value, 0)) > 1e+19) AS too_large, 0 AS period
               FROM (
-                SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, e.occurred_at > $5::timestamptz AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.value, e.value::text::numeric AS digits, 0 AS scale
+                SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, e.occurred_at > $4::timestamptz AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.value, e.value::text::numeric AS digits, 0 AS scale
                 FROM event e JOIN (
                   SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
                     greatest(a.exposed_at, a.assigned_at) AS exposed
@@ -88,8 +88,8 @@ FROM (
                       ) seen
                       JOIN (SELECT u.key, CASE WHEN sha256('salt'::bytea || int4send(octet_length(u.id)) || convert_to(u.id, 'UTF8')) < '\x199999999999999a'::bytea THEN 0 ELSE 1 END::smallint AS treatment FROM unit u WHERE u.type = 'user' AND (sha256('salt'::bytea || int4send(octet_length(u.id)) || convert_to(u.id, 'UTF8')) >= '\x0000000000000000'::bytea AND sha256('salt'::bytea || int4send(octet_length(u.id)) || convert_to(u.id, 'UTF8')) < '\x8000000000000000'::bytea) AND sha256('salt'::bytea || int4send(octet_length(u.id)) || convert_to(u.id, 'UTF8')) >= '\x0000000000000000'::bytea AND (sha256('salt'::bytea || int4send(octet_length(u.id)) || convert_to(u.id, 'UTF8')) >= '\x0000000000000000'::bytea AND sha256('salt'::bytea || int4send(octet_length(u.id)) || convert_to(u.id, 'UTF8')) < '\x8000000000000000'::bytea) AND sha256('salt'::bytea || int4send(octet_length(u.id)) || convert_to(u.id, 'UTF8')) >= '\x0000000000000000'::bytea) u ON u.key = seen.unit_key
                       WHERE $1::integer IS NOT NULL) p LEFT JOIN alias m ON m.person = p.unit_key) a
-                  WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion UNION ALL SELECT m.person FROM (SELECT unit_key FROM exclusion) listed JOIN alias m USING (unit_key)) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1 UNION ALL SELECT m.person FROM (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1) listed JOIN alias m USING (unit_key)) AND greatest(a.exposed_at, a.assigned_at) <= $4::timestamptz) a ON a.id = e.unit_key
-                WHERE e.type = $3::text AND e.occurred_at >= a.exposed + $6::interval AND NOT (e.sender IS NOT DISTINCT FROM 3) AND (e.properties IS NOT NULL AND e.properties @> $7::jsonb)) seen) timed
+                  WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion UNION ALL SELECT m.person FROM (SELECT unit_key FROM exclusion) listed JOIN alias m USING (unit_key)) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1 UNION ALL SELECT m.person FROM (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1) listed JOIN alias m USING (unit_key)) AND greatest(a.exposed_at, a.assigned_at) <= $3::timestamptz) a ON a.id = e.unit_key
+                WHERE e.type = $2::text AND e.occurred_at >= a.exposed + $5::interval AND NOT (e.sender IS NOT DISTINCT FROM 3) AND (e.properties IS NOT NULL AND e.properties @> $6::jsonb)) seen) timed
             GROUP BY unit_key, treatment, timing, too_large, unsigned, period, scale) grouped) judged) act
       WHERE period IS NOT NULL
       GROUP BY unit_key, treatment, period, currency) unit) unit

@@ -1,4 +1,4 @@
--- $3 = -1m0s, $4 = rounds, $5 = -336h0m0s
+-- $3 = rounds, $4 = -336h0m0s, $5 = -1m0s
 SELECT coalesce(currency, '') AS currency, coalesce(min(value) FILTER (WHERE total - $2::bigint BETWEEN below + 1 AND upto), 0)::text AS low, coalesce(min(value) FILTER (WHERE total - $2::bigint + 1 BETWEEN below + 1 AND upto), 0)::text AS high FROM (
   SELECT currency, value, sum(count(*)) OVER ascending - count(*) AS below, sum(count(*)) OVER ascending AS upto,
     (sum(count(*)) OVER (PARTITION BY currency))::bigint AS total
@@ -22,56 +22,7 @@ SELECT coalesce(currency, '') AS currency, coalesce(min(value) FILTER (WHERE tot
             SELECT unit_key, treatment, timing, too_large, unsigned, period, scale,
               count(*)::integer AS events, count(value)::integer AS valued, sum(digits) AS digits, sum(abs(digits)) AS magnitude
             FROM (
-              SELECT *, CASE WHEN late THEN 'after' WHEN occurred_at < exposed + $3::interval THEN 'before' ELSE 'counts' END AS timing,
-                (abs(coalesce(value, 0)) > 1e+19) AS too_large, 0 AS period
-              FROM (
-                SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.value, e.value::text::numeric AS digits, 0 AS scale
-                FROM event e JOIN (
-                  SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
-                    greatest(a.exposed_at, a.assigned_at) AS exposed
-                  FROM (SELECT *, unit_key AS id FROM (
-                      SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
-                      FROM assignment a
-                      LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
-                      WHERE a.run_id = $1) s) a
-                  WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
-                WHERE e.type = $4::text AND e.occurred_at >= a.exposed + $5::interval) seen) timed
-            GROUP BY unit_key, treatment, timing, too_large, unsigned, period, scale) grouped) judged) act
-      WHERE period IS NOT NULL
-      GROUP BY unit_key, treatment, period, currency) unit WHERE value > 0) unranked
-  GROUP BY currency, value
-  WINDOW ascending AS (PARTITION BY currency ORDER BY value)) ranked GROUP BY currency;
-
--- $2 = -1m0s, $3 = rounds, $4 = -336h0m0s
-SELECT period, treatment AS cell, currency, coalesce(sum(counted), 0)::bigint AS counted, count(*) FILTER (WHERE acted) AS converted,
-  coalesce(sum(amount), 0)::text AS sum, coalesce(sum(amount * amount), 0)::text AS squares, count(*) FILTER (WHERE is_capped) AS capped,
-  coalesce(sum(volume), 0)::text AS exact_volume, coalesce(sum(unsigned), 0)::text AS exact_unsigned,
-  coalesce(sum(before_exposure), 0)::bigint AS before_exposure, coalesce(sum(after_stop), 0)::bigint AS after_stop, coalesce(sum(without_value), 0)::bigint AS without_value,
-  coalesce(sum(corrected), 0)::bigint AS corrected, coalesce(sum(cancelled), 0)::bigint AS cancelled, coalesce(sum(without_order), 0)::bigint AS without_order,
-  coalesce(sum(out_of_range), 0)::bigint AS out_of_range
-FROM (
-  SELECT *, CASE WHEN is_capped THEN 1 ELSE value END AS amount
-  FROM (SELECT *, value > $5::text::numeric AS is_capped FROM (
-      SELECT unit_key, treatment, period, currency, bool_or(acted) AS acted,
-        sum(CASE WHEN fate = 'counts' THEN events END)::bigint AS counted,
-        coalesce(sum(CASE WHEN fate = 'counts' THEN value END), 0)::numeric AS value,
-        sum(CASE WHEN fate = 'before' THEN events END) AS before_exposure,
-        NULL::integer AS after_stop,
-        sum(CASE WHEN fate = 'counts' THEN nullif(events - valued, 0) END) AS without_value,
-        NULL::integer AS corrected,
-        NULL::integer AS cancelled,
-        NULL::integer AS without_order,
-        sum(CASE WHEN fate = 'out of range' THEN events END) AS out_of_range,
-        sum(CASE WHEN fate = 'counts' THEN magnitude END) AS volume,
-        sum(CASE WHEN fate = 'counts' AND unsigned THEN magnitude END) AS unsigned
-      FROM (
-        SELECT unit_key, treatment, NULL::text AS currency, fate, fate = 'counts' AS acted, false AS cancelled, period, unsigned,
-          events, valued AS valued, digits AS value, magnitude AS magnitude, scale
-        FROM (SELECT *, CASE WHEN too_large AND timing <> 'after' THEN 'out of range' ELSE timing END AS fate FROM (
-            SELECT unit_key, treatment, timing, too_large, unsigned, period, scale,
-              count(*)::integer AS events, count(value)::integer AS valued, sum(digits) AS digits, sum(abs(digits)) AS magnitude
-            FROM (
-              SELECT *, CASE WHEN late THEN 'after' WHEN occurred_at < exposed + $2::interval THEN 'before' ELSE 'counts' END AS timing,
+              SELECT *, CASE WHEN late THEN 'after' WHEN occurred_at < exposed + $5::interval THEN 'before' ELSE 'counts' END AS timing,
                 (abs(coalesce(value, 0)) > 1e+19) AS too_large, 0 AS period
               FROM (
                 SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.value, e.value::text::numeric AS digits, 0 AS scale
@@ -87,11 +38,110 @@ FROM (
                 WHERE e.type = $3::text AND e.occurred_at >= a.exposed + $4::interval) seen) timed
             GROUP BY unit_key, treatment, timing, too_large, unsigned, period, scale) grouped) judged) act
       WHERE period IS NOT NULL
-      GROUP BY unit_key, treatment, period, currency) unit) unit
+      GROUP BY unit_key, treatment, period, currency) unit WHERE value > 0) unranked
+  GROUP BY currency, value
+  WINDOW ascending AS (PARTITION BY currency ORDER BY value)) ranked GROUP BY currency;
+
+-- $2 = rounds, $3 = -2160h0m0s, $4 = -2160h0m0s, $5 = -1m0s, $6 = -336h0m0s
+SELECT treatment AS cell, 0 AS period, concat_ws(',', sum(z0), sum(z1), sum(z2), sum(z3), sum(z4), sum(z5), sum(z0 * z0), sum(z0 * z1), sum(z0 * z2), sum(z0 * z3), sum(z0 * z4), sum(z0 * z5), sum(z1 * z1), sum(z1 * z2), sum(z1 * z3), sum(z1 * z4), sum(z1 * z5), sum(z2 * z2), sum(z2 * z3), sum(z2 * z4), sum(z2 * z5), sum(z3 * z3), sum(z3 * z4), sum(z3 * z5), sum(z4 * z4), sum(z4 * z5), sum(z5 * z5)) AS moments
+FROM (SELECT unit_key, treatment, exposed, least(recent, 2000000000)::bigint AS z0, least(events, 1)::bigint AS z1, least(events, 2000000000)::bigint AS z2, floor(sqrt(least(events, 2000000000) * 10000))::bigint AS z3, least(greatest(amount, -2000000000), 2000000000)::bigint AS z4, floor(sqrt(greatest(least(greatest(amount, -2000000000), 2000000000), 0) * 100))::bigint AS z5 FROM (
+    SELECT unit_key, treatment, exposed, count(*) FILTER (WHERE is_counted) AS events, least(greatest(sum(amount), -9e15), 9e15)::bigint AS amount,
+      count(*) FILTER (WHERE is_counted AND occurred_at >= exposed + $6::interval) AS recent
+    FROM (
+      SELECT unit_key, treatment, exposed, occurred_at, true AS is_counted, floor(least(greatest(coalesce(value, 0), -20000000), 20000000) * 100)::bigint AS amount
+      FROM (
+        SELECT *, CASE WHEN late THEN 'after' WHEN occurred_at < exposed + $4::interval THEN 'outside' WHEN occurred_at >= exposed + $5::interval THEN 'outside' ELSE 'counts' END AS timing,
+          (abs(coalesce(value, 0)) > 1e+19) AS too_large, 0 AS period
+        FROM (
+          SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.value, e.value::text::numeric AS digits, 0 AS scale
+          FROM event e JOIN (
+            SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
+              greatest(a.exposed_at, a.assigned_at) AS exposed
+            FROM (SELECT *, unit_key AS id FROM (
+                SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
+                FROM assignment a
+                LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
+                WHERE a.run_id = $1) s) a
+            WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
+          WHERE e.type = $2::text AND e.occurred_at >= a.exposed + $3::interval) seen) timed WHERE timing = 'counts') earlier
+    GROUP BY unit_key, treatment, exposed) totals) history
+WHERE true
+GROUP BY 1, 2;
+
+-- $2 = rounds, $3 = -336h0m0s, $4 = -1m0s, $5 = rounds, $6 = -2160h0m0s, $7 = -2160h0m0s, $8 = -1m0s, $9 = -336h0m0s
+SELECT period, treatment AS cell, currency, coalesce(sum(counted), 0)::bigint AS counted, count(*) FILTER (WHERE acted) AS converted,
+  coalesce(sum(amount), 0)::text AS sum, coalesce(sum(amount * amount), 0)::text AS squares, count(*) FILTER (WHERE is_capped) AS capped,
+  coalesce(sum(volume), 0)::text AS exact_volume, coalesce(sum(unsigned), 0)::text AS exact_unsigned,
+  coalesce(sum(before_exposure), 0)::bigint AS before_exposure, coalesce(sum(after_stop), 0)::bigint AS after_stop, coalesce(sum(without_value), 0)::bigint AS without_value,
+  coalesce(sum(corrected), 0)::bigint AS corrected, coalesce(sum(cancelled), 0)::bigint AS cancelled, coalesce(sum(without_order), 0)::bigint AS without_order,
+  coalesce(sum(out_of_range), 0)::bigint AS out_of_range,
+  concat_ws(',', coalesce(sum(amount * z0), 0)::text, coalesce(sum(amount * z1), 0)::text, coalesce(sum(amount * z2), 0)::text, coalesce(sum(amount * z3), 0)::text, coalesce(sum(amount * z4), 0)::text, coalesce(sum(amount * z5), 0)::text) AS with_value
+FROM (
+  SELECT *, CASE WHEN is_capped THEN 1 ELSE value END AS amount
+  FROM (SELECT *, value > $10::text::numeric AS is_capped FROM (
+      SELECT unit.*, z0, z1, z2, z3, z4, z5
+      FROM (
+        SELECT unit_key, treatment, period, currency, bool_or(acted) AS acted,
+          sum(CASE WHEN fate = 'counts' THEN events END)::bigint AS counted,
+          coalesce(sum(CASE WHEN fate = 'counts' THEN value END), 0)::numeric AS value,
+          sum(CASE WHEN fate = 'before' THEN events END) AS before_exposure,
+          NULL::integer AS after_stop,
+          sum(CASE WHEN fate = 'counts' THEN nullif(events - valued, 0) END) AS without_value,
+          NULL::integer AS corrected,
+          NULL::integer AS cancelled,
+          NULL::integer AS without_order,
+          sum(CASE WHEN fate = 'out of range' THEN events END) AS out_of_range,
+          sum(CASE WHEN fate = 'counts' THEN magnitude END) AS volume,
+          sum(CASE WHEN fate = 'counts' AND unsigned THEN magnitude END) AS unsigned
+        FROM (
+          SELECT unit_key, treatment, NULL::text AS currency, fate, fate = 'counts' AS acted, false AS cancelled, period, unsigned,
+            events, valued AS valued, digits AS value, magnitude AS magnitude, scale
+          FROM (SELECT *, CASE WHEN too_large AND timing <> 'after' THEN 'out of range' ELSE timing END AS fate FROM (
+              SELECT unit_key, treatment, timing, too_large, unsigned, period, scale,
+                count(*)::integer AS events, count(value)::integer AS valued, sum(digits) AS digits, sum(abs(digits)) AS magnitude
+              FROM (
+                SELECT *, CASE WHEN late THEN 'after' WHEN occurred_at < exposed + $4::interval THEN 'before' ELSE 'counts' END AS timing,
+                  (abs(coalesce(value, 0)) > 1e+19) AS too_large, 0 AS period
+                FROM (
+                  SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.value, e.value::text::numeric AS digits, 0 AS scale
+                  FROM event e JOIN (
+                    SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
+                      greatest(a.exposed_at, a.assigned_at) AS exposed
+                    FROM (SELECT *, unit_key AS id FROM (
+                        SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
+                        FROM assignment a
+                        LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
+                        WHERE a.run_id = $1) s) a
+                    WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
+                  WHERE e.type = $2::text AND e.occurred_at >= a.exposed + $3::interval) seen) timed
+              GROUP BY unit_key, treatment, timing, too_large, unsigned, period, scale) grouped) judged) act
+        WHERE period IS NOT NULL
+        GROUP BY unit_key, treatment, period, currency) unit FULL JOIN (SELECT unit_key, treatment, exposed, least(recent, 2000000000)::bigint AS z0, least(events, 1)::bigint AS z1, least(events, 2000000000)::bigint AS z2, floor(sqrt(least(events, 2000000000) * 10000))::bigint AS z3, least(greatest(amount, -2000000000), 2000000000)::bigint AS z4, floor(sqrt(greatest(least(greatest(amount, -2000000000), 2000000000), 0) * 100))::bigint AS z5 FROM (
+          SELECT unit_key, treatment, exposed, count(*) FILTER (WHERE is_counted) AS events, least(greatest(sum(amount), -9e15), 9e15)::bigint AS amount,
+            count(*) FILTER (WHERE is_counted AND occurred_at >= exposed + $9::interval) AS recent
+          FROM (
+            SELECT unit_key, treatment, exposed, occurred_at, true AS is_counted, floor(least(greatest(coalesce(value, 0), -20000000), 20000000) * 100)::bigint AS amount
+            FROM (
+              SELECT *, CASE WHEN late THEN 'after' WHEN occurred_at < exposed + $7::interval THEN 'outside' WHEN occurred_at >= exposed + $8::interval THEN 'outside' ELSE 'counts' END AS timing,
+                (abs(coalesce(value, 0)) > 1e+19) AS too_large, 0 AS period
+              FROM (
+                SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.value, e.value::text::numeric AS digits, 0 AS scale
+                FROM event e JOIN (
+                  SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
+                    greatest(a.exposed_at, a.assigned_at) AS exposed
+                  FROM (SELECT *, unit_key AS id FROM (
+                      SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
+                      FROM assignment a
+                      LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
+                      WHERE a.run_id = $1) s) a
+                  WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
+                WHERE e.type = $5::text AND e.occurred_at >= a.exposed + $6::interval) seen) timed WHERE timing = 'counts') earlier
+          GROUP BY unit_key, treatment, exposed) totals) history ON history.unit_key = unit.unit_key
+      WHERE coalesce(unit.treatment, -1) >= 0) unit) unit
 ) unit
 GROUP BY period, treatment, currency, is_capped;
 
--- $2 = -336h0m0s, $3 = -1m0s, $4 = rounds, $5 = -336h0m0s
+-- $2 = rounds, $3 = -336h0m0s, $4 = -336h0m0s, $5 = -1m0s
 SELECT period, treatment AS cell, currency, coalesce(sum(counted), 0)::bigint AS counted, count(*) FILTER (WHERE acted) AS converted,
   coalesce(sum(amount), 0)::text AS sum, coalesce(sum(amount * amount), 0)::text AS squares, count(*) FILTER (WHERE is_capped) AS capped,
   coalesce(sum(volume), 0)::text AS exact_volume, coalesce(sum(unsigned), 0)::text AS exact_unsigned,
@@ -120,7 +170,7 @@ FROM (
             SELECT unit_key, treatment, timing, too_large, unsigned, period, scale,
               count(*)::integer AS events, count(value)::integer AS valued, sum(digits) AS digits, sum(abs(digits)) AS magnitude
             FROM (
-              SELECT *, CASE WHEN late THEN 'after' WHEN occurred_at < exposed + $2::interval THEN 'before' WHEN occurred_at >= exposed + $3::interval THEN 'outside' ELSE 'counts' END AS timing,
+              SELECT *, CASE WHEN late THEN 'after' WHEN occurred_at < exposed + $4::interval THEN 'before' WHEN occurred_at >= exposed + $5::interval THEN 'outside' ELSE 'counts' END AS timing,
                 (abs(coalesce(value, 0)) > 1e+19) AS too_large, 0 AS period
               FROM (
                 SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.value, e.value::text::numeric AS digits, 0 AS scale
@@ -133,7 +183,7 @@ FROM (
                       LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
                       WHERE a.run_id = $1) s) a
                   WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
-                WHERE e.type = $4::text AND e.occurred_at >= a.exposed + $5::interval) seen) timed
+                WHERE e.type = $2::text AND e.occurred_at >= a.exposed + $3::interval) seen) timed
             GROUP BY unit_key, treatment, timing, too_large, unsigned, period, scale) grouped) judged) act
       WHERE period IS NOT NULL
       GROUP BY unit_key, treatment, period, currency) unit) unit

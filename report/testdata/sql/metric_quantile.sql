@@ -1,4 +1,4 @@
--- $2 = -1m0s, $3 = rounds, $4 = -336h0m0s
+-- $2 = rounds, $3 = -336h0m0s, $4 = -1m0s
 SELECT period, treatment AS cell, currency, coalesce(sum(counted), 0)::bigint AS counted, count(*) FILTER (WHERE acted) AS converted,
   coalesce(sum(amount), 0)::text AS sum, coalesce(sum(amount * amount), 0)::text AS squares, count(*) FILTER (WHERE is_capped) AS capped,
   coalesce(sum(volume), 0)::text AS exact_volume, coalesce(sum(unsigned), 0)::text AS exact_unsigned,
@@ -27,7 +27,7 @@ FROM (
             SELECT unit_key, treatment, timing, too_large, unsigned, period, scale,
               count(*)::integer AS events, count(value)::integer AS valued, sum(digits) AS digits, sum(abs(digits)) AS magnitude
             FROM (
-              SELECT *, CASE WHEN late THEN 'after' WHEN occurred_at < exposed + $2::interval THEN 'before' ELSE 'counts' END AS timing,
+              SELECT *, CASE WHEN late THEN 'after' WHEN occurred_at < exposed + $4::interval THEN 'before' ELSE 'counts' END AS timing,
                 (abs(coalesce(value, 0)) > 1e+19) AS too_large, 0 AS period
               FROM (
                 SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.value, e.value::text::numeric AS digits, 0 AS scale
@@ -40,20 +40,20 @@ FROM (
                       LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
                       WHERE a.run_id = $1) s) a
                   WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
-                WHERE e.type = $3::text AND e.occurred_at >= a.exposed + $4::interval) seen) timed
+                WHERE e.type = $2::text AND e.occurred_at >= a.exposed + $3::interval) seen) timed
             GROUP BY unit_key, treatment, timing, too_large, unsigned, period, scale) grouped) judged) act
       WHERE period IS NOT NULL
       GROUP BY unit_key, treatment, period, currency) unit) unit
 ) unit
 GROUP BY period, treatment, currency, is_capped;
 
--- $3 = -1m0s, $4 = rounds, $5 = -336h0m0s
+-- $4 = rounds, $5 = -336h0m0s, $6 = -1m0s
 SELECT coalesce(min(value) FILTER (WHERE floor($2::float8 * (total - 1)) + 1 BETWEEN below + 1 AND upto), 0) AS low, coalesce(min(value) FILTER (WHERE ceil($2::float8 * (total - 1)) + 1 BETWEEN below + 1 AND upto), 0) AS high, coalesce(max(total), 0) AS total FROM (
   SELECT currency, value, sum(count(*)) OVER ascending - count(*) AS below, sum(count(*)) OVER ascending AS upto,
     (sum(count(*)) OVER (PARTITION BY currency))::bigint AS total
   FROM (
     SELECT unit_key, NULL::text AS currency, value FROM (SELECT unit_key, treatment, value AS value FROM (
-        SELECT *, CASE WHEN late THEN 'after' WHEN occurred_at < exposed + $3::interval THEN 'before' ELSE 'counts' END AS timing,
+        SELECT *, CASE WHEN late THEN 'after' WHEN occurred_at < exposed + $6::interval THEN 'before' ELSE 'counts' END AS timing,
           (abs(coalesce(value, 0)) > 1e+19) AS too_large, 0 AS period
         FROM (
           SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.value, e.value::text::numeric AS digits, 0 AS scale
@@ -67,11 +67,11 @@ SELECT coalesce(min(value) FILTER (WHERE floor($2::float8 * (total - 1)) + 1 BET
                 WHERE a.run_id = $1) s) a
             WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
           WHERE e.type = $4::text AND e.occurred_at >= a.exposed + $5::interval) seen) act WHERE timing = 'counts' AND NOT too_large AND value IS NOT NULL) counted
-    WHERE treatment % 32768 = $6::smallint) unranked
+    WHERE treatment % 32768 = $3::smallint) unranked
   GROUP BY currency, value
   WINDOW ascending AS (PARTITION BY currency ORDER BY value)) ranked;
 
--- $3 = -1m0s, $4 = rounds, $5 = -336h0m0s
+-- $4 = rounds, $5 = -336h0m0s, $6 = -1m0s
 SELECT count(*) AS units, sum(events) AS events, sum(events * events) AS events_squared,
   sum(below) AS below, sum(below * below) AS below_squared, sum(below * events) AS below_products,
   sum(above) AS above, sum(above * above) AS above_squared, sum(above * events) AS above_products
@@ -79,7 +79,7 @@ FROM (
   SELECT count(*) AS events, count(*) FILTER (WHERE value < $2::float8) AS below, count(*) FILTER (WHERE value > $2::float8) AS above
   FROM (
     SELECT unit_key, NULL::text AS currency, value FROM (SELECT unit_key, treatment, value AS value FROM (
-        SELECT *, CASE WHEN late THEN 'after' WHEN occurred_at < exposed + $3::interval THEN 'before' ELSE 'counts' END AS timing,
+        SELECT *, CASE WHEN late THEN 'after' WHEN occurred_at < exposed + $6::interval THEN 'before' ELSE 'counts' END AS timing,
           (abs(coalesce(value, 0)) > 1e+19) AS too_large, 0 AS period
         FROM (
           SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.value, e.value::text::numeric AS digits, 0 AS scale
@@ -93,16 +93,16 @@ FROM (
                 WHERE a.run_id = $1) s) a
             WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
           WHERE e.type = $4::text AND e.occurred_at >= a.exposed + $5::interval) seen) act WHERE timing = 'counts' AND NOT too_large AND value IS NOT NULL) counted
-    WHERE treatment % 32768 = $6::smallint) v GROUP BY unit_key
+    WHERE treatment % 32768 = $3::smallint) v GROUP BY unit_key
 ) unit;
 
--- $20 = -1m0s, $21 = rounds, $22 = -336h0m0s
+-- $21 = rounds, $22 = -336h0m0s, $23 = -1m0s
 SELECT * FROM (SELECT value, below::bigint AS below, upto::bigint AS upto FROM (
     SELECT currency, value, sum(count(*)) OVER ascending - count(*) AS below, sum(count(*)) OVER ascending AS upto,
       (sum(count(*)) OVER (PARTITION BY currency))::bigint AS total
     FROM (
       SELECT unit_key, NULL::text AS currency, value FROM (SELECT unit_key, treatment, value AS value FROM (
-          SELECT *, CASE WHEN late THEN 'after' WHEN occurred_at < exposed + $20::interval THEN 'before' ELSE 'counts' END AS timing,
+          SELECT *, CASE WHEN late THEN 'after' WHEN occurred_at < exposed + $23::interval THEN 'before' ELSE 'counts' END AS timing,
             (abs(coalesce(value, 0)) > 1e+19) AS too_large, 0 AS period
           FROM (
             SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.value, e.value::text::numeric AS digits, 0 AS scale
@@ -116,7 +116,7 @@ SELECT * FROM (SELECT value, below::bigint AS below, upto::bigint AS upto FROM (
                   WHERE a.run_id = $1) s) a
               WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
             WHERE e.type = $21::text AND e.occurred_at >= a.exposed + $22::interval) seen) act WHERE timing = 'counts' AND NOT too_large AND value IS NOT NULL) counted
-      WHERE treatment % 32768 = $23::smallint) unranked
+      WHERE treatment % 32768 = $20::smallint) unranked
     GROUP BY currency, value
     WINDOW ascending AS (PARTITION BY currency ORDER BY value)) ranked) ranked
 WHERE upto >= $2::bigint AND below < $3::bigint AND upto - upto % $4::bigint > below

@@ -27,7 +27,7 @@ FROM (
 GROUP BY 1, 2, 3, 4
 ORDER BY 1, 2;
 
--- $2 = -1m0s, $3 = visit, $4 = -336h0m0s
+-- $2 = visit, $3 = -336h0m0s, $5 = -1m0s
 SELECT other_run, other_cell, treatment AS cell, currency, coalesce(sum(counted), 0)::bigint AS counted, count(*) FILTER (WHERE acted) AS converted,
   coalesce(sum(amount), 0)::text AS sum, coalesce(sum(amount * amount), 0)::text AS squares, count(*) FILTER (WHERE is_capped) AS capped,
   coalesce(sum(volume), 0)::text AS exact_volume, coalesce(sum(unsigned), 0)::text AS exact_unsigned,
@@ -58,7 +58,7 @@ FROM (
               SELECT unit_key, treatment, timing, too_large, unsigned, period, scale,
                 count(*)::integer AS events, count(value)::integer AS valued, sum(digits) AS digits, sum(abs(digits)) AS magnitude
               FROM (
-                SELECT *, CASE WHEN late THEN 'after' WHEN occurred_at < exposed + $2::interval THEN 'before' ELSE 'counts' END AS timing,
+                SELECT *, CASE WHEN late THEN 'after' WHEN occurred_at < exposed + $5::interval THEN 'before' ELSE 'counts' END AS timing,
                   (abs(coalesce(value, 0)) > 1e+19) AS too_large, 0 AS period
                 FROM (
                   SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.value, e.value::text::numeric AS digits, 0 AS scale
@@ -88,7 +88,7 @@ FROM (
                         GROUP BY person, treatment, version) p JOIN alias m ON m.person = p.unit_key
                     ) a
                     WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion UNION ALL SELECT m.person FROM (SELECT unit_key FROM exclusion) listed JOIN alias m USING (unit_key)) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1 UNION ALL SELECT m.person FROM (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1) listed JOIN alias m USING (unit_key))) a ON a.id = e.unit_key
-                  WHERE e.type = $3::text AND e.occurred_at >= a.exposed + $4::interval AND NOT (e.sender IS NOT DISTINCT FROM 3) AND (e.properties IS NOT NULL AND e.properties @> $5::jsonb)) seen) timed
+                  WHERE e.type = $2::text AND e.occurred_at >= a.exposed + $3::interval AND NOT (e.sender IS NOT DISTINCT FROM 3) AND (e.properties IS NOT NULL AND e.properties @> $4::jsonb)) seen) timed
               GROUP BY unit_key, treatment, timing, too_large, unsigned, period, scale) grouped) judged) act
         WHERE period IS NOT NULL
         GROUP BY unit_key, treatment, period, currency) unit

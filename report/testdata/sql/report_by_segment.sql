@@ -1,66 +1,62 @@
--- $1 = device
-SELECT EXISTS (SELECT FROM attribute_name WHERE name = $1);
-
 -- $2 = device, $3 = device, $4 = device, $5 = device, $6 = 999.999ms, $7 = 1ms, $8 = 1µs
-SELECT array_agg(unit_key) AS keys, array_agg(value) AS texts FROM (SELECT * FROM (SELECT unit_key, coalesce(value, '') AS value FROM (SELECT unit_key, value
-      FROM (SELECT a.unit_key FROM (
-          SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
-          FROM assignment a
-          LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
-          WHERE a.run_id = $1) a WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) unit
-      LEFT JOIN (
-        SELECT DISTINCT ON (unit_key) unit_key, value
+SELECT array_agg(unit_key) AS keys, array_agg(value) AS texts FROM (SELECT * FROM (SELECT unit_key, coalesce(coalesce(source0_0.value), $9::text) AS value FROM (SELECT a.unit_key FROM (
+        SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
+        FROM assignment a
+        LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
+        WHERE a.run_id = $1) a WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) unit
+    LEFT JOIN (
+      SELECT DISTINCT ON (unit_key) unit_key, value
+      FROM (
+        SELECT unit_key, value, known_at > exposed AS is_after,
+          min(least(greatest(greatest(known_at, exposed), '1000-01-01T00:00:00Z'::timestamptz), '9999-01-01T00:00:00Z'::timestamptz) - least(greatest(least(known_at, exposed), '1000-01-01T00:00:00Z'::timestamptz), '9999-01-01T00:00:00Z'::timestamptz)) AS distance
         FROM (
-          SELECT unit_key, value, known_at > exposed AS is_after,
-            min(least(greatest(greatest(known_at, exposed), '1000-01-01T00:00:00Z'::timestamptz), '9999-01-01T00:00:00Z'::timestamptz) - least(greatest(least(known_at, exposed), '1000-01-01T00:00:00Z'::timestamptz), '9999-01-01T00:00:00Z'::timestamptz)) AS distance
+          SELECT unit_key, exposed, type, (CASE jsonb_typeof(e.properties -> $2::text) WHEN 'number' THEN trim_scale((e.properties -> $2::text)::numeric)::text
+              ELSE e.properties ->> $2::text END) COLLATE "C" AS value, occurred_at AS known_at
           FROM (
-            SELECT unit_key, exposed, type, (CASE jsonb_typeof(e.properties -> $2::text) WHEN 'number' THEN trim_scale((e.properties -> $2::text)::numeric)::text
-                ELSE e.properties ->> $2::text END) COLLATE "C" AS value, occurred_at AS known_at
+            SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.type, e.properties
+            FROM event e JOIN (
+              SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
+                greatest(a.exposed_at, a.assigned_at) AS exposed
+              FROM (SELECT *, unit_key AS id FROM (
+                  SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
+                  FROM assignment a
+                  LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
+                  WHERE a.run_id = $1) s) a
+              WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
+            WHERE true
+              AND e.order_id IS NULL AND e.type NOT LIKE '(%' AND e.properties ->> $3::text IS NOT NULL) e
+          WHERE NOT late UNION ALL
+          SELECT unit_key, exposed, 'purchase' AS type, value, known_at
+          FROM (
+            SELECT *, min(valid_from) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER sent_later AS replaced_from
             FROM (
-              SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.type, e.properties
-              FROM event e JOIN (
-                SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
-                  greatest(a.exposed_at, a.assigned_at) AS exposed
-                FROM (SELECT *, unit_key AS id FROM (
-                    SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
-                    FROM assignment a
-                    LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
-                    WHERE a.run_id = $1) s) a
-                WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
-              WHERE true
-                AND e.order_id IS NULL AND e.type NOT LIKE '(%' AND e.properties ->> $3::text IS NOT NULL) e
-            WHERE NOT late UNION ALL
-            SELECT unit_key, exposed, 'purchase' AS type, value, known_at
-            FROM (
-              SELECT *, min(valid_from) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER sent_later AS replaced_from
+              SELECT *, CASE WHEN items_total >= 0 AND valid_from IS NULL
+                AND sequence_at > min(sequence_at) FILTER (WHERE (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER (alike ORDER BY occurred_at RANGE BETWEEN $6::interval PRECEDING AND $6::interval FOLLOWING)
+                AND sequence_at > min(sequence_at) FILTER (WHERE (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER alike + $7::interval THEN sequence_at ELSE coalesce(valid_from, occurred_at) END AS known_at
               FROM (
-                SELECT *, CASE WHEN items_total >= 0 AND valid_from IS NULL
-                  AND sequence_at > min(sequence_at) FILTER (WHERE (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER (alike ORDER BY occurred_at RANGE BETWEEN $6::interval PRECEDING AND $6::interval FOLLOWING)
-                  AND sequence_at > min(sequence_at) FILTER (WHERE (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER alike + $7::interval THEN sequence_at ELSE coalesce(valid_from, occurred_at) END AS known_at
-                FROM (
-                  SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, false AS out_of_range, e.id, coalesce(e.created_at, e.received_at) AS sequence_at, e.created_at IS NULL AS is_unstamped, e.valid_from,
-                    e.items_total, e.discounts, e.currency, e.order_id, e.sender, CASE WHEN e.properties ->> $4::text IS NOT NULL THEN (CASE jsonb_typeof(e.properties -> $5::text) WHEN 'number' THEN trim_scale((e.properties -> $5::text)::numeric)::text
-                      ELSE e.properties ->> $5::text END) COLLATE "C" END AS value
-                  FROM event e JOIN (
-                    SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
-                      greatest(a.exposed_at, a.assigned_at) AS exposed
-                    FROM (SELECT *, unit_key AS id FROM (
-                        SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
-                        FROM assignment a
-                        LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
-                        WHERE a.run_id = $1) s) a
-                    WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
-                  WHERE e.type = 'purchase' AND e.order_id IS NOT NULL) purchase
-                WINDOW alike AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, items_total >= 0, coalesce(sender, 1))) dated
-              WHERE value IS NOT NULL AND NOT late AND NOT (false)
-              WINDOW sent_later AS (
-                  PARTITION BY unit_key, order_id ORDER BY sequence_at RANGE BETWEEN $8::interval FOLLOWING AND UNBOUNDED FOLLOWING)
-            ) told
-            WHERE (replaced_from <= known_at) IS NOT TRUE) e
-          GROUP BY 1, 2, 3
-        ) seen
-        ORDER BY unit_key, is_after, distance, value
-      ) found USING (unit_key)) known) g LIMIT 2000000) listed;
+                SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, false AS out_of_range, e.id, coalesce(e.created_at, e.received_at) AS sequence_at, e.created_at IS NULL AS is_unstamped, e.valid_from,
+                  e.items_total, e.discounts, e.currency, e.order_id, e.sender, CASE WHEN e.properties ->> $4::text IS NOT NULL THEN (CASE jsonb_typeof(e.properties -> $5::text) WHEN 'number' THEN trim_scale((e.properties -> $5::text)::numeric)::text
+                    ELSE e.properties ->> $5::text END) COLLATE "C" END AS value
+                FROM event e JOIN (
+                  SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
+                    greatest(a.exposed_at, a.assigned_at) AS exposed
+                  FROM (SELECT *, unit_key AS id FROM (
+                      SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
+                      FROM assignment a
+                      LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
+                      WHERE a.run_id = $1) s) a
+                  WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
+                WHERE e.type = 'purchase' AND e.order_id IS NOT NULL) purchase
+              WINDOW alike AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, items_total >= 0, coalesce(sender, 1))) dated
+            WHERE value IS NOT NULL AND NOT late AND NOT (false)
+            WINDOW sent_later AS (
+                PARTITION BY unit_key, order_id ORDER BY sequence_at RANGE BETWEEN $8::interval FOLLOWING AND UNBOUNDED FOLLOWING)
+          ) told
+          WHERE (replaced_from <= known_at) IS NOT TRUE) e
+        GROUP BY 1, 2, 3
+      ) seen
+      ORDER BY unit_key, is_after, distance, value
+    ) source0_0 USING (unit_key)) g LIMIT 2000000) listed;
 
 SELECT value, count(*) AS units, count(*) OVER () AS total FROM (SELECT * FROM unnest($2::uuid[], $3::text[]) loaded (unit_key, value)) g WHERE $1::integer IS NOT NULL
 GROUP BY value ORDER BY units DESC, value COLLATE "C" LIMIT 20;
@@ -85,7 +81,33 @@ FROM (SELECT *, NOT excluded AND ($6::boolean OR NOT conflicting) AS counts FROM
 GROUP BY 1, 2, 3
 ORDER BY 1, 2, 3;
 
--- $2 = -1m0s, $3 = visit, $4 = mobile, $7 = -336h0m0s
+-- $2 = visit, $3 = mobile, $6 = -2160h0m0s, $8 = -2160h0m0s, $9 = -1m0s, $10 = -336h0m0s
+SELECT treatment AS cell, 0 AS period, concat_ws(',', sum(z0), sum(z1), sum(z2), sum(z3), sum(z4), sum(z5), sum(z0 * z0), sum(z0 * z1), sum(z0 * z2), sum(z0 * z3), sum(z0 * z4), sum(z0 * z5), sum(z1 * z1), sum(z1 * z2), sum(z1 * z3), sum(z1 * z4), sum(z1 * z5), sum(z2 * z2), sum(z2 * z3), sum(z2 * z4), sum(z2 * z5), sum(z3 * z3), sum(z3 * z4), sum(z3 * z5), sum(z4 * z4), sum(z4 * z5), sum(z5 * z5)) AS moments
+FROM (SELECT unit_key, treatment, exposed, least(recent, 2000000000)::bigint AS z0, least(events, 1)::bigint AS z1, least(events, 2000000000)::bigint AS z2, floor(sqrt(least(events, 2000000000) * 10000))::bigint AS z3, least(greatest(amount, -2000000000), 2000000000)::bigint AS z4, floor(sqrt(greatest(least(greatest(amount, -2000000000), 2000000000), 0) * 100))::bigint AS z5 FROM (
+    SELECT unit_key, treatment, exposed, count(*) FILTER (WHERE is_counted) AS events, least(greatest(sum(amount), -9e15), 9e15)::bigint AS amount,
+      count(*) FILTER (WHERE is_counted AND occurred_at >= exposed + $10::interval) AS recent
+    FROM (
+      SELECT unit_key, treatment, exposed, occurred_at, true AS is_counted, floor(least(greatest(coalesce(value, 0), -20000000), 20000000) * 100)::bigint AS amount
+      FROM (
+        SELECT *, CASE WHEN late THEN 'after' WHEN occurred_at < exposed + $8::interval THEN 'outside' WHEN occurred_at >= exposed + $9::interval THEN 'outside' ELSE 'counts' END AS timing,
+          (abs(coalesce(value, 0)) > 1e+19) AS too_large, 0 AS period
+        FROM (
+          SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.value, e.value::text::numeric AS digits, 0 AS scale
+          FROM event e JOIN (
+            SELECT a.id, a.unit_key, (a.treatment + 32768 * CASE WHEN g.value IS NULL THEN 0 WHEN g.value = $3::text THEN 1 ELSE 1 END)::integer AS treatment,
+              greatest(a.exposed_at, a.assigned_at) AS exposed
+            FROM (SELECT *, unit_key AS id FROM (
+                SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
+                FROM assignment a
+                LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
+                WHERE a.run_id = $1) s) a JOIN (SELECT * FROM unnest($4::uuid[], $5::text[]) loaded (unit_key, value)) g ON g.unit_key = a.unit_key
+            WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
+          WHERE e.type = $2::text AND e.occurred_at >= a.exposed + $6::interval AND NOT (e.sender IS NOT DISTINCT FROM 3) AND (e.properties IS NOT NULL AND e.properties @> $7::jsonb)) seen) timed WHERE timing = 'counts') earlier
+    GROUP BY unit_key, treatment, exposed) totals) history
+WHERE true
+GROUP BY 1, 2;
+
+-- $2 = visit, $3 = mobile, $6 = -336h0m0s, $8 = -1m0s
 SELECT period, treatment AS cell, currency, coalesce(sum(counted), 0)::bigint AS counted, count(*) FILTER (WHERE acted) AS converted,
   coalesce(sum(amount), 0)::text AS sum, coalesce(sum(amount * amount), 0)::text AS squares, count(*) FILTER (WHERE is_capped) AS capped,
   coalesce(sum(volume), 0)::text AS exact_volume, coalesce(sum(unsigned), 0)::text AS exact_unsigned,
@@ -114,27 +136,27 @@ FROM (
             SELECT unit_key, treatment, timing, too_large, unsigned, period, scale,
               count(*)::integer AS events, count(value)::integer AS valued, sum(digits) AS digits, sum(abs(digits)) AS magnitude
             FROM (
-              SELECT *, CASE WHEN late THEN 'after' WHEN occurred_at < exposed + $2::interval THEN 'before' ELSE 'counts' END AS timing,
+              SELECT *, CASE WHEN late THEN 'after' WHEN occurred_at < exposed + $8::interval THEN 'before' ELSE 'counts' END AS timing,
                 (abs(coalesce(value, 0)) > 1e+19) AS too_large, 0 AS period
               FROM (
                 SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.value, e.value::text::numeric AS digits, 0 AS scale
                 FROM event e JOIN (
-                  SELECT a.id, a.unit_key, (a.treatment + 32768 * CASE WHEN g.value IS NULL THEN 0 WHEN g.value = $4::text THEN 1 ELSE 1 END)::integer AS treatment,
+                  SELECT a.id, a.unit_key, (a.treatment + 32768 * CASE WHEN g.value IS NULL THEN 0 WHEN g.value = $3::text THEN 1 ELSE 1 END)::integer AS treatment,
                     greatest(a.exposed_at, a.assigned_at) AS exposed
                   FROM (SELECT *, unit_key AS id FROM (
                       SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
                       FROM assignment a
                       LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
-                      WHERE a.run_id = $1) s) a JOIN (SELECT * FROM unnest($5::uuid[], $6::text[]) loaded (unit_key, value)) g ON g.unit_key = a.unit_key
+                      WHERE a.run_id = $1) s) a JOIN (SELECT * FROM unnest($4::uuid[], $5::text[]) loaded (unit_key, value)) g ON g.unit_key = a.unit_key
                   WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
-                WHERE e.type = $3::text AND e.occurred_at >= a.exposed + $7::interval AND NOT (e.sender IS NOT DISTINCT FROM 3) AND (e.properties IS NOT NULL AND e.properties @> $8::jsonb)) seen) timed
+                WHERE e.type = $2::text AND e.occurred_at >= a.exposed + $6::interval AND NOT (e.sender IS NOT DISTINCT FROM 3) AND (e.properties IS NOT NULL AND e.properties @> $7::jsonb)) seen) timed
             GROUP BY unit_key, treatment, timing, too_large, unsigned, period, scale) grouped) judged) act
       WHERE period IS NOT NULL
       GROUP BY unit_key, treatment, period, currency) unit) unit
 ) unit
 GROUP BY period, treatment, currency, is_capped;
 
--- $2 = -336h0m0s, $3 = -1m0s, $4 = visit, $5 = mobile, $8 = -336h0m0s
+-- $2 = visit, $3 = mobile, $6 = -336h0m0s, $8 = -336h0m0s, $9 = -1m0s
 SELECT period, treatment AS cell, currency, coalesce(sum(counted), 0)::bigint AS counted, count(*) FILTER (WHERE acted) AS converted,
   coalesce(sum(amount), 0)::text AS sum, coalesce(sum(amount * amount), 0)::text AS squares, count(*) FILTER (WHERE is_capped) AS capped,
   coalesce(sum(volume), 0)::text AS exact_volume, coalesce(sum(unsigned), 0)::text AS exact_unsigned,
@@ -163,20 +185,20 @@ FROM (
             SELECT unit_key, treatment, timing, too_large, unsigned, period, scale,
               count(*)::integer AS events, count(value)::integer AS valued, sum(digits) AS digits, sum(abs(digits)) AS magnitude
             FROM (
-              SELECT *, CASE WHEN late THEN 'after' WHEN occurred_at < exposed + $2::interval THEN 'before' WHEN occurred_at >= exposed + $3::interval THEN 'outside' ELSE 'counts' END AS timing,
+              SELECT *, CASE WHEN late THEN 'after' WHEN occurred_at < exposed + $8::interval THEN 'before' WHEN occurred_at >= exposed + $9::interval THEN 'outside' ELSE 'counts' END AS timing,
                 (abs(coalesce(value, 0)) > 1e+19) AS too_large, 0 AS period
               FROM (
                 SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.value, e.value::text::numeric AS digits, 0 AS scale
                 FROM event e JOIN (
-                  SELECT a.id, a.unit_key, (a.treatment + 32768 * CASE WHEN g.value IS NULL THEN 0 WHEN g.value = $5::text THEN 1 ELSE 1 END)::integer AS treatment,
+                  SELECT a.id, a.unit_key, (a.treatment + 32768 * CASE WHEN g.value IS NULL THEN 0 WHEN g.value = $3::text THEN 1 ELSE 1 END)::integer AS treatment,
                     greatest(a.exposed_at, a.assigned_at) AS exposed
                   FROM (SELECT *, unit_key AS id FROM (
                       SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
                       FROM assignment a
                       LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
-                      WHERE a.run_id = $1) s) a JOIN (SELECT * FROM unnest($6::uuid[], $7::text[]) loaded (unit_key, value)) g ON g.unit_key = a.unit_key
+                      WHERE a.run_id = $1) s) a JOIN (SELECT * FROM unnest($4::uuid[], $5::text[]) loaded (unit_key, value)) g ON g.unit_key = a.unit_key
                   WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
-                WHERE e.type = $4::text AND e.occurred_at >= a.exposed + $8::interval AND NOT (e.sender IS NOT DISTINCT FROM 3) AND (e.properties IS NOT NULL AND e.properties @> $9::jsonb)) seen) timed
+                WHERE e.type = $2::text AND e.occurred_at >= a.exposed + $6::interval AND NOT (e.sender IS NOT DISTINCT FROM 3) AND (e.properties IS NOT NULL AND e.properties @> $7::jsonb)) seen) timed
             GROUP BY unit_key, treatment, timing, too_large, unsigned, period, scale) grouped) judged) act
       WHERE period IS NOT NULL
       GROUP BY unit_key, treatment, period, currency) unit) unit
@@ -184,8 +206,8 @@ FROM (
 GROUP BY period, treatment, currency, is_capped;
 
 -- $3 = 1m0s, $4 = device, $5 = device, $6 = device, $7 = device, $8 = 999.999ms, $9 = 1ms, $10 = 1µs
-SELECT count(*) AS units, count(value) AS known, count(*) FILTER (WHERE value) AS after_exposure FROM (SELECT unit_key, value
-  FROM (SELECT a.unit_key FROM (
+SELECT count(*) AS units, count(value) AS known, count(*) FILTER (WHERE value) AS after_exposure
+FROM (SELECT coalesce(source0_0.value) AS value FROM (SELECT a.unit_key FROM (
       SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
       FROM assignment a
       LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
@@ -237,4 +259,4 @@ SELECT count(*) AS units, count(value) AS known, count(*) FILTER (WHERE value) A
       ) told
       WHERE (replaced_from <= known_at) IS NOT TRUE) seen
     GROUP BY unit_key
-  ) found USING (unit_key)) timing;
+  ) source0_0 USING (unit_key)) timing;

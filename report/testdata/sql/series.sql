@@ -13,7 +13,7 @@ FROM (
         AND (e.type NOT LIKE '(%' OR e.type = 'purchase') AND NOT (e.valid_from IS NOT NULL AND e.items_total >= 0) AND e.occurred_at >= $2::timestamptz AND e.occurred_at < $3::timestamptz) plain
     UNION ALL
     SELECT treatment, unit_key, since, type, occurred_at FROM (
-      SELECT *, row_number() OVER (PARTITION BY unit_key, order_id ORDER BY sequence_at DESC) AS age
+      SELECT *, row_number() OVER (PARTITION BY unit_key, order_id ORDER BY sequence_at DESC, occurred_at DESC, id) AS age
       FROM (
         SELECT $1::integer AS treatment, e.unit_key AS unit_key, '-infinity'::timestamptz AS since, (greatest(items_total, discounts, 0) > 100000000000000 OR least(items_total, discounts, 0) < -100000000000000) AS out_of_range, false AS late,
           e.type, e.occurred_at, e.id, coalesce(e.created_at, e.received_at) AS sequence_at, e.created_at IS NULL AS is_unstamped, e.valid_from,
@@ -105,7 +105,7 @@ FROM (
         AND (e.type NOT LIKE '(%' OR e.type = 'purchase') AND NOT (e.valid_from IS NOT NULL AND e.items_total >= 0) AND e.occurred_at >= $3::timestamptz AND e.occurred_at < $4::timestamptz) plain
     UNION ALL
     SELECT treatment, unit_key, since, type, occurred_at FROM (
-      SELECT *, row_number() OVER (PARTITION BY unit_key, order_id ORDER BY sequence_at DESC) AS age
+      SELECT *, row_number() OVER (PARTITION BY unit_key, order_id ORDER BY sequence_at DESC, occurred_at DESC, id) AS age
       FROM (
         SELECT a.treatment, a.unit_key, a.exposed - $5::interval AS since, (greatest(items_total, discounts, 0) > 100000000000000 OR least(items_total, discounts, 0) < -100000000000000) AS out_of_range, false AS late,
           e.type, e.occurred_at, e.id, coalesce(e.created_at, e.received_at) AS sequence_at, e.created_at IS NULL AS is_unstamped, e.valid_from,
