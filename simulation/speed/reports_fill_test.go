@@ -14,7 +14,7 @@ import (
 )
 
 // The workload has ten overlapping experiments with six metrics each. A user is exposed to half of the experiments, and sends
-// ten events: 90 % page views, 9 % carts and 1 % purchases.
+// ten events: 90 % page views, 9 % carts and 1 % purchases. Three in ten users have sent ten more events in the 90 days before.
 
 var (
 	reportKeys = []string{"e0", "e1", "e2", "e3", "e4", "e5", "e6", "e7", "e8", "e9"}
@@ -69,6 +69,13 @@ SELECT lpad(to_hex(i::bigint * 10 + k), 32, '0')::uuid, key, at + k * interval '
 FROM (SELECT *, random() AS r FROM (SELECT *, generate_series(0, 9) AS k FROM ` + users + `) numbered) e`
 }
 
+// withEarlierVisitsSQL adds a visit in the previous 90 days for three in ten users. The added visits are numbered from first.
+func withEarlierVisitsSQL(users string, first int) string {
+	return fmt.Sprintf(`(
+    SELECT i + %d AS i, key, at - (1 + abs(hashint4(i) %% 89)) * interval '1 day' AS at, properties FROM %s WHERE i %% 10 < 3
+    UNION ALL SELECT * FROM %[2]s) visits`, first, users)
+}
+
 // bulkLoadSQL fills a table without triggers, and builds the indexes afterwards. An index on random keys gets as much free
 // space as single inserts would leave.
 const bulkLoadSQL = `
@@ -101,7 +108,7 @@ func (b *reportBench) fill() {
 	const isEnrolled = ` WHERE hashint8(i * 100::bigint + run_id) % 2 = 0`
 	var g errgroup.Group
 	for table, insert := range map[string]string{
-		"event":    insertEventsSQL("event", users),
+		"event":    insertEventsSQL("event", withEarlierVisitsSQL(users, 2*b.units)), // The part "history" uses the numbers in between.
 		"unit":     `INSERT INTO unit (key, type, id) SELECT key, 'user', 'f' || i FROM ` + users,
 		"exposure": `INSERT INTO exposure (unit_key, exposed_at, run_id) SELECT key, at, run_id FROM ` + enrolled + isEnrolled,
 		"assignment": `INSERT INTO assignment (unit_key, assigned_at, run_id, version, treatment) SELECT key, at, run_id, ` +

@@ -29,7 +29,7 @@ func TestReports(t *testing.T) { //nolint:paralleltest // it needs the whole mac
 	each, err := time.ParseDuration(cmp.Or(os.Getenv("EACH"), "12m"))
 	testkit.NoError(t, err)
 	isSingle := units > 1_000_000 || os.Getenv("NODES") == "1"
-	parts := []string{"rebuild", "size", "reports", "first", "pages"}
+	parts := []string{"rebuild", "size", "reports", "adjustment", "first", "pages"}
 	if !isSingle {
 		parts = append(parts, "history", "live-rebuild", "live", "import", "cost")
 	} else {
@@ -50,6 +50,7 @@ func TestReports(t *testing.T) { //nolint:paralleltest // it needs the whole mac
 	}
 	b.runPart("size", b.measureSize)
 	b.runPart("reports", b.measureReports)
+	b.runPart("adjustment", b.measureAdjustment)
 	b.runPart("first", b.measureFirstReports)
 	b.runPart("pages", b.measurePages)
 	b.runPart("history", b.measureHistory)
@@ -164,6 +165,28 @@ func (b *reportBench) measureReports() {
 	}
 }
 
+// measureAdjustment times the same runs with and without the automatic adjustment. A definition cannot change skip_variance_reduction during
+// a run, so the benchmark changes the column in which the start of a run records that field.
+func (b *reportBench) measureAdjustment() {
+	timeReport := func(key string, isAdjusted bool) float64 {
+		b.exec(fmt.Sprintf(`UPDATE run SET is_adjusted = %t WHERE id = (SELECT run_id FROM experiment WHERE key = '%s'); SELECT bump_definitions()`, isAdjusted, key))
+		defer b.pinResults()
+		return measureSeconds(func() {
+			if r := testkit.Must(b.fetchReport(b.t.Context(), key, "?afresh=1"))(b.t); r.Engine != "duckdb" || r.Method.IsAdjusted != isAdjusted {
+				b.t.Fatalf("the report of %s comes from %q and has the method %+v", key, r.Engine, r.Method)
+			}
+		})
+	}
+	b.suspendRefresh()
+	var adjusted, plain []float64
+	for i, key := range reportKeys[:reportRepeats] {
+		plain = append(plain, timeReport(key, false))
+		adjusted = append(adjusted, timeReport(key, true))
+		b.logf("%s: %.2f s, unadjusted %.2f s", key, adjusted[i], plain[i])
+	}
+	b.addRatio("adjusted report, against an unadjusted one", "%.2f s", median(adjusted), median(plain), 1.5)
+}
+
 func (b *reportBench) requestAllReports() {
 	for _, key := range reportKeys {
 		_, err := b.fetchReport(b.t.Context(), key, "")
@@ -210,7 +233,7 @@ func (b *reportBench) measurePages() {
 	b.addLimit("slowest console page, with its results", "%.0f ms", slowestComplete, 200)
 }
 
-// measureHistory doubles the events with those of other users from a year earlier, in a partition that is cheap to remove.
+// measureHistory about doubles the events with those of other users from a year earlier, in a partition that is cheap to remove.
 func (b *reportBench) measureHistory() {
 	timeReports := func() float64 {
 		b.suspendRefresh()
