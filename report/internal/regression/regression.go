@@ -5,7 +5,11 @@
 // The decision whether to adjust ignores the treatments for the same reason.
 package regression
 
-import "gonum.org/v1/gonum/floats"
+import (
+	"math"
+
+	"gonum.org/v1/gonum/floats"
+)
 
 // Sums add up the covariates z of a group's units. The zero value means that all covariates are 0.
 type Sums struct {
@@ -111,7 +115,8 @@ func Fit(k int, strata []Group) Slopes {
 	}
 	outcome := append([]float64{}, s.outcome...)
 	slopes, used := s.solve(squares)
-	if explained := floats.Dot(slopes, outcome) / total; !(explained >= max(minExplained, chanceFactor*float64(used)/units)) {
+	explained := floats.Dot(slopes, outcome) / total // infinite or NaN if the values are constant, or if a sum has overflowed
+	if math.IsInf(explained, 0) || !(explained >= max(minExplained, chanceFactor*float64(used)/units)) {
 		return nil
 	}
 	return slopes
