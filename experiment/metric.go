@@ -169,7 +169,7 @@ func (m Metric) validateKind(field string) error {
 	case m.Kind.Traits().Quantile && !(m.Quantile > 0 && m.Quantile < 1):
 		return invalid(field+".quantile", "must be between 0 and 1, such as 0.95")
 	case !m.Kind.Traits().Quantile && m.Quantile != 0:
-		return invalid(field+".quantile", "is only allowed for the kind %s", MetricQuantile)
+		return invalid(field+".quantile", "is only allowed for the kinds %s and %s", MetricQuantile, MetricOrderQuantile)
 	}
 	return nil
 }

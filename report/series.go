@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/xpd-platform/xpd/experiment"
@@ -103,6 +104,14 @@ func (b seriesBuilder) fill(ctx context.Context, out *content.Series) (err error
 		out.Problems, err = b.missingTypeProblems(ctx, visits)
 	}
 	out.Problems = slices.Concat(out.Problems, outOfRangeProblems(orders), b.periods.describeWidening(days))
+	if err != nil || b.scope.Run != 0 || len(orders) == 0 {
+		return err
+	}
+	unitTypes, err := b.scope.ListUnitTypes(ctx, experiment.EventPurchase, begins[0], begins[len(begins)-1])
+	if len(unitTypes) > 1 {
+		out.Problems = append(out.Problems, "the purchases name the unit types "+strings.Join(unitTypes, ", ")+
+			", and an order that was sent for several types counts several times; the series of an experiment has only one unit type")
+	}
 	return err
 }
 

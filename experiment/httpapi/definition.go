@@ -14,7 +14,7 @@ func encodeExperiment(e experiment.Experiment) wire.Experiment {
 		Version: e.Version, CreatedAt: e.CreatedAt, UpdatedAt: e.UpdatedAt,
 	}
 	if e.Run != nil {
-		out.Run = &wire.Run{No: e.Run.No, StartedAt: e.Run.StartedAt}
+		out.Run = &wire.Run{No: e.Run.No, StartedAt: e.Run.StartedAt, Method: e.Run.Method}
 		if stopped := e.Run.StoppedAt; !stopped.IsZero() {
 			out.Run.StoppedAt = &stopped
 		}

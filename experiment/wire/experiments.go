@@ -34,6 +34,8 @@ type Run struct {
 	No        int        `json:"no"`
 	StartedAt time.Time  `json:"started_at"`
 	StoppedAt *time.Time `json:"stopped_at,omitempty"` // Absent until the run stops.
+
+	Method experiment.RunMethod `json:"method,omitzero"` // Absent for a run that release 0.5 or an earlier release started.
 }
 
 // Experiment is the definition of an experiment together with its current state.

@@ -145,7 +145,7 @@ func exposedEventsSQL(q *Query, s Scope, c eventFilter, columns string) string {
 		sql += ` AND ` + c.propertiesSQL(q)
 	}
 	if c.rule != nil {
-		sql += ` AND ` + c.ruleSQL(q, q.propertyOrNullSQL)
+		sql += ` AND ` + c.ruleSQL(q, q.propertyOrFieldSQL)
 	}
 	if s.asOf != nil {
 		sql += ` AND e.received_at <= ` + q.Arg(*s.asOf, "timestamptz")
@@ -159,7 +159,7 @@ func timedEventsSQL(q *Query, s Scope, c eventFilter) string {
 	if c.property == "" {
 		events = exposedEventsSQL(q, s, c, `, e.value, `+q.decimalColumnsSQL())
 	} else {
-		events = c.withPropertyValueSQL(q, exposedEventsSQL(q, s, c, `, `+q.propertyOrNullSQL(c.property)+` AS property`))
+		events = c.withPropertyValueSQL(q, exposedEventsSQL(q, s, c, `, `+q.propertyOrFieldSQL(c.property)+` AS property`))
 	}
 	return c.markNewSQL(q, s, `timing = 'counts'`, `occurred_at`, `
 		SELECT *, CASE WHEN late THEN 'after' `+c.windowSQL(q, `occurred_at`)+` ELSE 'counts' END AS timing,

@@ -66,7 +66,7 @@ func (s Scope) explainRules(ctx context.Context, m experiment.Metric) (string, e
 func (c filterCheck) explainRule(ctx context.Context, rule string) (string, error) {
 	q, filter := c.scope.query(), eventFilter{rule: parseRule(rule)}
 	counts, err := collectOne[matchCounts](ctx, q, "count the events that match the filter", `
-SELECT count(*) AS events, count(*) FILTER (WHERE `+filter.ruleSQL(q, q.propertyOrNullSQL)+`) AS matching`+c.fromSQL(q))
+SELECT count(*) AS events, count(*) FILTER (WHERE `+filter.ruleSQL(q, q.propertyOrFieldSQL)+`) AS matching`+c.fromSQL(q))
 	if err != nil || counts.Events == 0 || counts.Matching > 0 {
 		return "", err
 	}
@@ -89,7 +89,7 @@ type filterCheck struct {
 }
 
 func (c filterCheck) fromSQL(q *Query) string {
-	return ` FROM (` + exposedEventsSQL(q, c.scope, c.events, `, e.properties`) + `) e WHERE NOT late AND occurred_at >= exposed + ` + q.Arg(c.events.from, "interval")
+	return ` FROM (` + exposedEventsSQL(q, c.scope, c.events, `, e.properties, e.value, e.items_total, e.discounts, e.currency`) + `) e WHERE NOT late AND occurred_at >= exposed + ` + q.Arg(c.events.from, "interval")
 }
 
 // matchCounts counts all events, the events that have at least one of a filter's properties, and the events that match the filter.
@@ -136,7 +136,11 @@ func (c filterCheck) explain(ctx context.Context, allowsMissing bool) (string, e
 // explainCondition returns a sentence on a property whose condition no event meets.
 func (c filterCheck) explainCondition(ctx context.Context, name string) (string, error) {
 	q := c.scope.query()
-	values, err := listCommonTexts(ctx, q, `SELECT `+q.propertySQL(name)+` AS text`+c.fromSQL(q)+` AND `+q.hasValueSQL(name))
+	printed := q.propertyOrNullSQL
+	if c.where == nil {
+		printed = q.propertyOrFieldSQL
+	}
+	values, err := listCommonTexts(ctx, q, `SELECT `+printed(name)+` AS text`+c.fromSQL(q)+` AND `+printed(name)+` IS NOT NULL`)
 	if err != nil {
 		return "", err
 	}

@@ -10,6 +10,7 @@ import (
 
 // orderPropertyColumnsSQL returns the columns of the event e for filterOrdersSQL. Each property that c needs has a number, such as 0. The
 // column tells0 is true if the event has the property. told0 is whether the value matches c.where, or else the printed value.
+// field0 is the result of fieldSQL, if any.
 func (c eventFilter) orderPropertyColumnsSQL(q *Query) (columns []string) {
 	for _, name := range c.listProperties() {
 		one := c
@@ -17,14 +18,19 @@ func (c eventFilter) orderPropertyColumnsSQL(q *Query) (columns []string) {
 		columns = append(columns, fmt.Sprintf(`%s AS tells%d, %s AS told%[2]d`, q.hasAnyPropertySQL([]string{name}), len(columns), one.propertiesSQL(q)))
 	}
 	for _, name := range c.listPrintedProperties() {
-		columns = append(columns, fmt.Sprintf(`%s AS tells%d, %s AS told%[2]d`, q.hasValueSQL(name), len(columns), q.propertyOrNullSQL(name)))
+		column := fmt.Sprintf(`%s AS tells%d, %s AS told%[2]d`, q.hasValueSQL(name), len(columns), q.propertyOrNullSQL(name))
+		if fieldSQL(name) != "" {
+			column += fmt.Sprintf(`, %s AS field%d`, fieldSQL(name), len(columns))
+		}
+		columns = append(columns, column)
 	}
 	return columns
 }
 
 // filterOrdersSQL keeps the orders that match c, with all of their purchase events, because a cancellation or refund rarely repeats
 // properties such as the device. Among the events that have a property, the event closest to the order's placement decides that property,
-// so an order never has two different values. Of an order's versions, only the last can decide.
+// so an order never has two different values. Of an order's versions, only the last can decide. A field, such as items_total, comes from
+// the total that stands.
 //
 // If c has a property, each total gets the order's value of that property, and the refunds are omitted.
 func (c eventFilter) filterOrdersSQL(q *Query, purchases string) string {
@@ -36,12 +42,15 @@ func (c eventFilter) filterOrdersSQL(q *Query, purchases string) string {
 	distance := q.microsecondsSQL(q.differenceSQL(`occurred_at`, `coalesce(placed_at, occurred_at)`))
 	columns, conditions := []string{`*`}, []string{`true`}
 	for i := range matched + len(printed) {
-		columns = append(columns, fmt.Sprintf(`first_value(told%d) OVER (
+		decided := fmt.Sprintf(`first_value(told%d) OVER (
 				PARTITION BY %s
-				ORDER BY %s, tells%[1]d IS NOT TRUE, superseded, abs(%[4]s), sequence_at, id) AS decided%[1]d`, i, orderAtCutoffSQL, isIgnored, distance))
+				ORDER BY %s, tells%[1]d IS NOT TRUE, superseded, abs(%[4]s), sequence_at, id)`, i, orderAtCutoffSQL, isIgnored, distance)
 		if i < matched {
 			conditions = append(conditions, fmt.Sprint(`decided`, i))
+		} else if fieldSQL(printed[i-matched]) != "" {
+			decided = fmt.Sprintf(`coalesce(%s, max(CASE WHEN stands THEN field%d END) OVER (PARTITION BY %s))`, decided, i, orderAtCutoffSQL)
 		}
+		columns = append(columns, fmt.Sprintf(`%s AS decided%d`, decided, i))
 	}
 	valueSQL := func(name string) string { return fmt.Sprint(`decided`, matched+slices.Index(printed, name)) }
 	if c.rule != nil {

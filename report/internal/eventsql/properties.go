@@ -40,7 +40,26 @@ func (q *Query) propertyOrNullSQL(name string) string {
 	return `(CASE WHEN ` + q.hasValueSQL(name) + ` THEN ` + q.propertySQL(name) + ` END)`
 }
 
-// ruleSQL returns the condition that an event matches c.rule. valueSQL prints a property, as propertyOrNullSQL does. SQL's logic for null
+// fieldSQL prints the field of the event e that stands in for a missing property of the same name. It returns "" for any other name.
+func fieldSQL(name string) string {
+	switch name {
+	case "value":
+		return `regexp_replace(e.value::text, '[.]0$', '')` // DuckDB prints 5 as 5.0.
+	case "items_total", "discounts", "currency":
+		return `e.` + name + `::text`
+	}
+	return ""
+}
+
+// propertyOrFieldSQL is propertyOrNullSQL with the fallback of fieldSQL.
+func (q *Query) propertyOrFieldSQL(name string) string {
+	if fieldSQL(name) == "" {
+		return q.propertyOrNullSQL(name)
+	}
+	return `coalesce(` + q.propertyOrNullSQL(name) + `, ` + fieldSQL(name) + `)`
+}
+
+// ruleSQL returns the condition that an event matches c.rule. valueSQL prints a property, as propertyOrFieldSQL does. SQL's logic for null
 // is the logic of targeting rules for a missing attribute.
 func (c eventFilter) ruleSQL(q *Query, valueSQL func(name string) string) string {
 	var convert func(f *eventfilter.Filter) string
@@ -64,7 +83,8 @@ func (c eventFilter) ruleSQL(q *Query, valueSQL func(name string) string) string
 		case eventfilter.Below, eventfilter.AtMost, eventfilter.Above, eventfilter.AtLeast:
 		}
 		text := valueSQL(f.Property)
-		return `(CASE WHEN ` + q.isNumberSQL(text) + ` THEN left(` + text + `, 60)::float8 END ` + string(f.Operator) + ` ` + q.Arg(f.Number, "float8") + `)`
+		const exponent = `|[0-9]([.][0-9]{1,20})?e[-+][0-9]{2}` // The databases print very small and very large values in this form.
+		return `(CASE WHEN ` + q.isNumberSQL(text, exponent) + ` THEN left(` + text + `, 60)::float8 END ` + string(f.Operator) + ` ` + q.Arg(f.Number, "float8") + `)`
 	}
 	if c.allowsMissing {
 		return convert(c.rule) + ` IS NOT FALSE`
@@ -73,9 +93,9 @@ func (c eventFilter) ruleSQL(q *Query, valueSQL func(name string) string) string
 }
 
 // isNumberSQL returns the condition that a text is a decimal number below experiment.MaxValue. A string such as "19.90" is a number too,
-// because imports keep such cells as strings.
-func (q *Query) isNumberSQL(text string) string {
-	pattern := q.Arg(`^-?[0-9]{1,18}([.][0-9]+)?$`, "text")
+// because imports keep such cells as strings. otherForms continues the regular expression for the digits.
+func (q *Query) isNumberSQL(text, otherForms string) string {
+	pattern := q.Arg(`^-?([0-9]{1,18}([.][0-9]+)?`+otherForms+`)$`, "text")
 	return q.choose(text+` ~ `+pattern, `regexp_matches(`+text+`, `+pattern+`)`)
 }
 
@@ -88,7 +108,7 @@ func (c eventFilter) withPropertyValueSQL(q *Query, events string) string {
 	shortened := q.choose(`substring`, `regexp_extract`) + `(property, ` + q.Arg(`^-?[0-9]+(?:[.][0-9]{1,12})?`, "text") + `)`
 	return `
 		SELECT *, number::float8 AS value, ` + q.parseDecimalSQL() + `
-		FROM (SELECT *, CASE WHEN ` + q.isNumberSQL(`property`) + ` THEN ` + shortened + ` END AS number FROM (` + events + `) described) numbered`
+		FROM (SELECT *, CASE WHEN ` + q.isNumberSQL(`property`, "") + ` THEN ` + shortened + ` END AS number FROM (` + events + `) described) numbered`
 }
 
 // markNewSQL adds the column is_new for a metric of distinct values or days. The column is true for the first of a unit's events that meet

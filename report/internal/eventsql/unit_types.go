@@ -10,22 +10,39 @@ import (
 	"github.com/xpd-platform/xpd/report/internal/analysis"
 )
 
-// unitTypesSQL counts the events of the types $2 between the times $3 and $4 by the type of their unit, in a sample of about 500 pages. An ID
-// that was merged with a unit of the type of the run $1 has that type. Erased units have no type.
+// unitTypesSQL counts the events of the types $2 between the times $3 and $4 by the type of their unit, in a sample of about 500 pages. It also
+// selects the unit type of the run $1, if that run exists. Erased units have no type.
 const unitTypesSQL = `
-SELECT event, CASE WHEN EXISTS (
-		SELECT FROM alias own JOIN alias other USING (person) JOIN unit merged ON merged.key = other.unit_key WHERE own.unit_key = u.key AND merged.type = expected
-	) THEN expected ELSE u.type END AS unit_type, expected, count(*) AS events
+SELECT event, u.type AS unit_type, count(*) AS events, coalesce(
+	(SELECT l.unit_type FROM run r JOIN experiment e ON e.id = r.experiment_id JOIN layer l ON l.id = e.layer_id WHERE r.id = $1), '') AS expected
 FROM (
 	SELECT type AS event, unit_key, row_number() OVER (PARTITION BY type ORDER BY md5(id::text)) AS no
 	FROM event TABLESAMPLE SYSTEM (least(100, 100.0 * 500 * 8192 / greatest(1, ` + eventBytesSQL + `))) REPEATABLE (1)
 	WHERE type = ANY ($2) AND occurred_at BETWEEN $3 AND $4
 ) sample
 CROSS JOIN LATERAL (SELECT key, type FROM unit WHERE key = sample.unit_key OFFSET 0) u
-CROSS JOIN (SELECT l.unit_type FROM run r JOIN experiment e ON e.id = r.experiment_id JOIN layer l ON l.id = e.layer_id WHERE r.id = $1) layer (expected)
 WHERE no <= 200
-GROUP BY 1, 2, 3
-ORDER BY 1, 4 DESC, 2`
+GROUP BY 1, 2
+ORDER BY 1, 3 DESC, 2`
+
+type unitTypeCount struct {
+	Event, UnitType, Expected string
+	Events                    int64
+}
+
+func (s Scope) countUnitTypes(ctx context.Context, eventTypes []string, from, to time.Time) ([]unitTypeCount, error) {
+	return collect[unitTypeCount](ctx, s.postgresQuery(s.Run, eventTypes, from, to), "find the unit types of the events", unitTypesSQL)
+}
+
+// ListUnitTypes returns the unit types that a sample of one type's events names, in alphabetical order.
+func (s Scope) ListUnitTypes(ctx context.Context, eventType string, from, to time.Time) (unitTypes []string, err error) {
+	counts, err := s.countUnitTypes(ctx, []string{eventType}, from, to)
+	for _, c := range counts {
+		unitTypes = append(unitTypes, c.UnitType)
+	}
+	slices.Sort(unitTypes)
+	return unitTypes, err
+}
 
 // FindOtherUnitTypes returns the event types of e's metrics whose events since a time mostly name another unit type than e. An application that
 // sends each event for a user and for a company has equally many of both, so the other type must have more than twice as many events.
@@ -36,14 +53,10 @@ func (s Scope) FindOtherUnitTypes(ctx context.Context, e experiment.Experiment, 
 			types = append(types, *m.Steps...)
 		}
 	}
-	type count struct {
-		Event, UnitType, Expected string
-		Events                    int64
-	}
-	counts, err := collect[count](ctx, s.postgresQuery(s.Run, types, since, s.Horizon), "find the unit types of the events", unitTypesSQL)
+	counts, err := s.countUnitTypes(ctx, types, since, s.Horizon)
 	for _, eventType := range slices.Compact(slices.Sorted(slices.Values(types))) {
 		var own, all int64
-		var most count
+		var most unitTypeCount
 		for _, c := range counts {
 			if c.Event != eventType {
 				continue
