@@ -98,7 +98,7 @@ func checkExperimentTabs(t *testing.T, s shop) {
 		"?run=1":            {"Results", "1 health check failed", "Sample ratio mismatch (SRM): the numbers"},
 		"?run=1&tab=health": {"Health", "Sample ratio mismatch (SRM) ⚠ failed", "Edits during the run ✓ passed", "old control 50 % 75 % 300 300"},
 		"/history?run=1":    {"Time series", "Daily history", "run 1, which has ended"},
-		"/breakdown?run=1":  {"Breakdowns", "Select an event property"},
+		"/breakdown?run=1":  {"Breakdowns", "Select a dimension"},
 		"?run=1&tab=setup":  {"Set-up and history", "Audience and treatments", "Metrics and analysis", "Started a new run"},
 	} {
 		path = "/console/experiments/tabs" + path

@@ -207,10 +207,11 @@ func fullDefinition(key string) experiment.Definition {
 				Key: "minutes", Kind: experiment.MetricMean, Event: "visit", Observed: true, CapQuantile: 0.99, BaselineDays: 14,
 				Where: &experiment.Conditions{"device": experiment.StringValue("mobile")}, Window: &experiment.Window{FromHours: 24, ToHours: 48},
 			},
-			{Key: "order_value", Kind: experiment.MetricSales, Event: "purchase", Per: "purchase"},
-			{Key: "funnel", Kind: experiment.MetricFunnel, Event: "purchase", Steps: &experiment.Steps{"view", "cart"}},
-			{Key: "slowest", Kind: experiment.MetricQuantile, Event: "load", Quantile: 0.95},
+			{Key: "order_value", Kind: experiment.MetricSales, Event: "purchase", Per: "purchase", Filter: "price > 5\n", PerFilter: "true"},
+			{Key: "funnel", Kind: experiment.MetricFunnel, Event: "purchase", Steps: &experiment.Steps{"view", "cart"}, StepFilters: &experiment.Steps{"", " is_gift"}},
+			{Key: "slowest", Kind: experiment.MetricQuantile, Event: "load", Quantile: 0.95, Property: "paintTime"},
 		},
+		SkipVarianceReduction: true, KeepAttributes: []string{"country", "appVersion"},
 	}
 	if key == "same" {
 		d.AA, d.Factors, d.Treatments[1].Values = true, nil, d.Treatments[0].Values

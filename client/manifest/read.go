@@ -220,6 +220,9 @@ func (r *reader) parseExperiment(node *yaml.Node) (e Experiment, err error) {
 	if err == nil {
 		err = r.validateRule("eligible", e.Eligible)
 	}
+	for i := 0; err == nil && i < len(e.Metrics); i++ {
+		err = r.validateFilters(fmt.Sprintf("metrics[%d].", i), e.Metrics[i])
+	}
 	return e, err
 }
 

@@ -83,6 +83,7 @@ func TestRead_problems(t *testing.T) {
 		"unknown field":         {"layer: page", "layr: page", "shop.yaml:9: layr:"},
 		"invalid time":          {"2026-05-04T08:00:00Z", "tomorrow", "shop.yaml:12: start:"},
 		"invalid rule":          {`'!segment("staff")'`, `country = "DE"`, "shop.yaml:11: eligible:"},
+		"invalid filter":        {"state: running", "metrics: [{key: m, kind: count, event: view, filter: 'a.contains(\"b\")'}]", "shop.yaml:18: metrics[0].filter: line 1"},
 		"unknown state":         {"state: running", "state: walking", "shop.yaml:18: state: unknown value"},
 		"unknown top-level key": {"experiments:", "experiment:", "shop.yaml:7: experiment: is not a valid key: use layers, domains"},
 		"invalid segment rule":  {`email.endsWith("@shop.example")`, "email.endsWith(", "shop.yaml:6: rule:"},

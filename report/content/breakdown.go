@@ -41,6 +41,8 @@ func (b *Breakdown) describeBias() string {
 	}
 	if isEarly := b.AfterExposure == 0 || 10*b.AfterExposure < b.Known; isEarly && !b.IsUneven {
 		return ""
+	} else if key, isExperiment := strings.CutPrefix(b.Property, ExperimentPrefix); isExperiment {
+		return b.describeLateEnrollment(key)
 	} else if isEarly {
 		return fmt.Sprintf("The values of the property %s differ between the treatments, so the comparisons within segments may be biased. "+
 			"Typical causes are a sign-in after the exposure that brings the value from an account's history, and a change of the weights.", b.Property)
@@ -54,4 +56,17 @@ func (b *Breakdown) describeBias() string {
 	return fmt.Sprintf("The property %s arrived with the outcome or after the exposure for %s of the units that have it, and %s of all units have no value. "+
 		"A treatment can affect which units get a value, so the comparisons within segments may be biased. Send the property with an event before the exposure.",
 		b.Property, words.Percent(float64(b.AfterExposure)/float64(b.Known)), words.Percent(1-float64(b.Known)/float64(b.Units)))
+}
+
+// describeLateEnrollment is describeBias for the treatments of the experiment with the given key.
+func (b *Breakdown) describeLateEnrollment(key string) string {
+	switch {
+	case b.IsUneven:
+		return fmt.Sprintf("The treatments have different shares of units in the experiment %s, so the comparisons within segments may be biased. "+
+			"Typical causes are a treatment that leads more units to that experiment, and a change of the weights.", key)
+	case 100*b.Known >= 99*b.Units:
+		return ""
+	}
+	return fmt.Sprintf("%s of the units in the experiment %s entered it after their exposure. If a treatment affects which units enter it, "+
+		"the comparisons within segments are biased.", words.Percent(float64(b.AfterExposure)/float64(b.Known)), key)
 }

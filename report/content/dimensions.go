@@ -52,3 +52,16 @@ func NameSegment(values []string) string {
 	}
 	return strings.Join(names, " / ")
 }
+
+// DescribeDimensions returns Settings.By in words, such as "country and new or returning". The name of a property stays as it is.
+func DescribeDimensions(by string) string {
+	dimensions := SplitDimensions(by)
+	for i, d := range dimensions {
+		if key, isExperiment := strings.CutPrefix(d, ExperimentPrefix); isExperiment {
+			dimensions[i] = "treatment in " + key
+		} else if d == ReturningDimension {
+			dimensions[i] = "new or returning"
+		}
+	}
+	return strings.Join(dimensions, " and ")
+}

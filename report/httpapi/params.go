@@ -20,7 +20,7 @@ func attributionParams() []route.Param {
 
 func breakdownParams() []route.Param {
 	return []route.Param{
-		route.Query[string]("by", "Add the results for each value of this event property."),
+		route.Query[string]("by", "Add the results for each value of an event property, a kept attribute, unit:returning or experiment:KEY. A comma combines two of these."),
 		route.Query[int]("days", "Add the results for each of this many days after exposure.").Constrain("minimum=1,maximum=28"),
 	}
 }

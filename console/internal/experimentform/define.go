@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/xpd-platform/xpd/console/internal/forms"
+	"github.com/xpd-platform/xpd/console/internal/metricform"
 	"github.com/xpd-platform/xpd/experiment"
 )
 
@@ -17,6 +18,7 @@ func formFields() []string {
 	return []string{
 		"key", "name", "layer", "description", "owner", "tags", "slots", "treatments", "factors", "start", "end", "ramp", "eligible", "requires",
 		"max_units", "aa", "metrics", "fixed_horizon", "planned_units", "follow_up_hours", "expected_units", "significance_level",
+		"skip_variance_reduction", "keep_attributes",
 	}
 }
 
@@ -37,6 +39,7 @@ func (d *draft) definition(base experiment.Definition, zone *time.Location) (exp
 	}
 	out.Eligible, out.AA, out.FixedHorizon = forms.KeepIfUnchanged(d.Eligible, base.Eligible), d.AA, d.FixedHorizon
 	out.Start, out.End = errs.ParseTime("start", d.Start, base.Start, zone), errs.ParseTime("end", d.End, base.End, zone)
+	out.SkipVarianceReduction, out.KeepAttributes = d.IsUnadjusted, forms.SplitList(d.KeepAttributes)
 	out.MaxUnits = errs.ParseInt("max_units", d.MaxUnits)
 	out.PlannedUnits, out.ExpectedUnits = errs.ParseInt("planned_units", d.Planned), errs.ParseInt("expected_units", d.Expected)
 	if out.SignificanceLevel = base.SignificanceLevel; d.Significance != significanceText(base) {
@@ -46,7 +49,7 @@ func (d *draft) definition(base experiment.Definition, zone *time.Location) (exp
 		out.FollowUpHours = new(errs.ParseNumber("follow_up_hours", d.FollowUp))
 	}
 	out.Factors, out.Ramp = d.parseFactors(errs), d.parseRamp(errs, base.Ramp, zone)
-	out.Treatments, out.Metrics = d.parseTreatments(errs), d.parseMetrics(errs)
+	out.Treatments, out.Metrics = d.parseTreatments(errs), d.parseMetrics(errs, base.Metrics)
 	for _, r := range d.Requires {
 		out.Requires = append(out.Requires, experiment.Requirement{Experiment: r.Experiment, Treatments: forms.SplitList(r.Treatments)})
 	}
@@ -77,7 +80,7 @@ func (d *draft) parseTreatments(errs forms.Problems) []experiment.Treatment {
 	return out
 }
 
-func (d *draft) parseMetrics(errs forms.Problems) []experiment.Metric {
+func (d *draft) parseMetrics(errs forms.Problems, stored []experiment.Metric) []experiment.Metric {
 	typed := make([]forms.KeyAndName, len(d.Metrics))
 	for i, m := range d.Metrics {
 		typed[i] = forms.KeyAndName{Key: m.Key, Name: m.Name}
@@ -88,7 +91,11 @@ func (d *draft) parseMetrics(errs forms.Problems) []experiment.Metric {
 		if m.Key, m.Name = names.Key, names.Name; m.Key == "" {
 			errs[field+"name"] = "Enter a name, or remove the metric."
 		}
-		out = append(out, m.ToMetric(errs, field))
+		next := m.ToMetric(errs, field)
+		if j := slices.IndexFunc(stored, func(s experiment.Metric) bool { return s.Key == m.Key }); j >= 0 {
+			next = metricform.KeepUnchangedFilters(next, stored[j])
+		}
+		out = append(out, next)
 	}
 	return out
 }

@@ -40,7 +40,8 @@ type draft struct {
 	FollowUp                      string // in hours
 	Rate, Lift                    string // the baseline conversion rate and the lift to detect, in percent; used to propose Planned
 	Significance                  string // the significance level, in percent
-	FixedHorizon                  bool
+	FixedHorizon, IsUnadjusted    bool
+	KeepAttributes                string // separated by commas
 	More                          string // YAML for the fields that have no input
 
 	Version    int64  // the version being edited, or 0 for a new experiment
@@ -106,7 +107,7 @@ func draftOf(e client.Experiment, zone *time.Location) draft {
 		Key: e.Key, Name: e.Name, Description: e.Description, Owner: e.Owner, Layer: e.Layer, Share: forms.ShareText(display.SlotsIn(e.Slots)), Eligible: e.Eligible, AA: e.AA,
 		Start: forms.LocalTime(e.Start, zone), End: forms.LocalTime(e.End, zone), FixedHorizon: e.FixedHorizon, Version: e.Version, Tags: strings.Join(e.Tags, ", "),
 	}
-	d.Significance = significanceText(e.Definition)
+	d.Significance, d.IsUnadjusted, d.KeepAttributes = significanceText(e.Definition), e.SkipVarianceReduction, strings.Join(e.KeepAttributes, ", ")
 	if e.PlannedUnits > 0 {
 		d.Planned = strconv.FormatInt(e.PlannedUnits, 10)
 	}
@@ -154,6 +155,7 @@ func readDraft(q url.Values) draft {
 		Planned: get("planned_units"), FollowUp: get("follow_up_hours"), Expected: get("expected_units"), Rate: get("rate"), Lift: get("lift"),
 		More:   strings.TrimRight(strings.ReplaceAll(q.Get("more"), "\r\n", "\n"), " \n"), // leading lines are kept, because errors refer to line numbers
 		Reason: get("reason"), AcceptBias: q.Has("accept_bias"), Tags: get("tags"), Significance: get("significance_level"),
+		IsUnadjusted: q.Has("skip_variance_reduction"), KeepAttributes: get("keep_attributes"),
 	}
 	d.Version, _ = strconv.ParseInt(get("version"), 10, 64) // the API rejects an invalid version
 	forEachRow(q, "treatments", "key", func(prefix string) {

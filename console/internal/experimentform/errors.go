@@ -9,7 +9,6 @@ import (
 	"github.com/xpd-platform/xpd/client/manifest"
 	"github.com/xpd-platform/xpd/console/internal/display"
 	"github.com/xpd-platform/xpd/console/internal/forms"
-	"github.com/xpd-platform/xpd/console/internal/metricform"
 	"github.com/xpd-platform/xpd/console/internal/web"
 )
 
@@ -76,8 +75,13 @@ func (p *formPage) inputNames() []string {
 	names = append(names, "start", "end", "max_units", "ramp")
 	list("ramp", len(p.Ramp), "at", "slots")
 	names = append(names, "metrics")
-	list("metrics", len(p.Metrics), metricform.Fields()...)
-	return append(names, "rate", "lift", "planned_units", "fixed_horizon", "follow_up_hours", "expected_units", "significance_level", "more", "reason")
+	for i, m := range p.Metrics {
+		for _, field := range m.Fields() {
+			names = append(names, fmt.Sprintf("metrics[%d].%s", i, field))
+		}
+	}
+	return append(names, "keep_attributes", "rate", "lift", "planned_units", "fixed_horizon", "follow_up_hours", "expected_units", "significance_level",
+		"skip_variance_reduction", "more", "reason")
 }
 
 // Wrong returns the names of the fields that have errors, in page order.

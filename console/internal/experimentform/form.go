@@ -180,6 +180,9 @@ func submitExperiment(v *web.Visit, stored *client.Experiment) error {
 	}
 	p := newFormPage(d, stored, s)
 	p.Eligible = p.Choices.ExtendRule(v, &p.Errors, "eligible")
+	for i, m := range p.Metrics {
+		p.Metrics[i] = m.WithBuiltFilters(v, p.Choices, &p.Errors, fmt.Sprintf("metrics[%d].", i))
+	}
 	switch button := v.Request.PostFormValue("do"); {
 	case p.HasErrors(), forms.PressedBuilderButton(v), p.handleSharedMetricButton(button, v.Posted("shared")):
 	case p.handleRowButton(button):

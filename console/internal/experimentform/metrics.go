@@ -15,7 +15,7 @@ import (
 func (p *formPage) MetricForms() []metricform.Inputs {
 	out := make([]metricform.Inputs, len(p.Metrics))
 	for i, m := range p.Metrics {
-		f := metricform.Inputs{Draft: m, Errors: &p.Errors, At: fmt.Sprintf("metrics[%d].", i)}
+		f := metricform.Inputs{Draft: m, Errors: &p.Errors, Choices: p.Choices, At: fmt.Sprintf("metrics[%d].", i)}
 		if m.Shared {
 			f.Is = p.resolveShared(m)
 			if newer, ok := f.Is.Newer(p.shared); ok {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/console/internal/display"
+	"github.com/xpd-platform/xpd/console/internal/forms"
 	"github.com/xpd-platform/xpd/console/internal/results"
 	"github.com/xpd-platform/xpd/console/internal/tables"
 	"github.com/xpd-platform/xpd/console/internal/web"
@@ -23,14 +24,16 @@ type breakdownPage struct {
 
 	Experiment experimentPage // the title, the actions and the tabs
 	Asked      int            // the requested run, or 0 for the latest
-	By         string         // the event property to group by, or "" for a breakdown by days
+	By         string         // the dimensions to group by, or "" for a breakdown by days
 	Days       int            // the number of days since exposure to group by, or 0
 	Absolute   bool           // show absolute differences instead of lifts
-	Properties []string       // the properties that the page suggests
 	Units      string         // the plural of the unit type
 	Metrics    []metricTab
 	Metric     results.MetricView // has the rows of all groups
 	Findings   []display.Label
+
+	Tabs, Suggestions []forms.Option // the dimensions that have a tab, and those that the form suggests
+	keptAttributes    []string
 }
 
 // metricTab links to the same breakdown for another metric.
@@ -51,7 +54,11 @@ func serveBreakdown(v *web.Visit) error {
 	if err != nil {
 		return err
 	}
-	page := breakdownPage{Asked: v.RequestedRun(), By: strings.TrimSpace(v.Request.FormValue("by")), Units: words.Plural(unit)}
+	page := breakdownPage{Asked: v.RequestedRun(), By: readDimensions(v), Units: words.Plural(unit), keptAttributes: e.KeepAttributes}
+	if q := v.Request.URL.Query(); len(q["by"]) > 1 { // The page's links keep only one value of a parameter.
+		q.Set("by", page.By)
+		return v.Redirect(v.Request.URL.EscapedPath() + "?" + q.Encode())
+	}
 	if page.Experiment, err = loadExperimentHead(v, e, breakdownTab); err != nil {
 		return err
 	}
@@ -68,12 +75,11 @@ func serveBreakdown(v *web.Visit) error {
 	}
 	if !v.Request.URL.Query().Has(web.PartParam) {
 		preview, err := v.API.Reports().Preview(v.Ctx, e.Key, content.Settings{Run: page.Asked})
-		if err != nil && page.Problem == "" {
+		if err = cmp.Or(err, page.offerDimensions(v, e, preview.Properties)); err != nil && page.Problem == "" {
 			return err
 		}
-		page.Properties = preview.Properties
 	}
-	if page.Field == "by" {
+	if page.Field == "by" && strings.Contains(page.Problem, "property") {
 		page.Problem = strings.ReplaceAll(page.Problem, "exposed units", "exposed "+page.Units) + " Your application sends properties with its events."
 	}
 	if r != nil && len(r.Metrics) > 0 {
@@ -111,7 +117,7 @@ func (p *breakdownPage) fill(r content.Report, unit, metricKey string) {
 	overall := r.Metrics[selected]
 	p.Metric = results.MetricView{
 		Key: results.KeyOfMetric(overall), Name: overall.Metric, What: overall.Caption(unit), Problem: display.Sentence(overall.Problem),
-		Parts: cmp.Or(p.By, "Since the exposure"), // also a released header of downloads
+		Parts: cmp.Or(p.ByText(), "Since the exposure"), // also a released header of downloads
 	}
 	var parts []breakdownPart
 	for _, part := range partsOf(r) {
@@ -221,11 +227,11 @@ func (p *breakdownPage) addFindings(r content.Report, overall content.Metric) {
 		switch subject := fmt.Sprintf("effect of “%s” on %s", d.Treatment, d.Metric); {
 		case d.Metric != overall.Metric:
 		case !d.P.Defined:
-			p.Findings = append(p.Findings, display.Label{Class: "", Sign: "…", Text: fmt.Sprintf("There is not enough data yet to test whether the %s depends on %s.", subject, p.By)})
+			p.Findings = append(p.Findings, display.Label{Class: "", Sign: "…", Text: fmt.Sprintf("There is not enough data yet to test whether the %s depends on %s.", subject, p.ByText())})
 		case d.P.Value < r.Alpha:
-			p.Findings = append(p.Findings, display.Label{Class: "warn", Sign: "≠", Text: fmt.Sprintf("The %s depends on %s (p %s).", subject, p.By, display.PValue(d.P))})
+			p.Findings = append(p.Findings, display.Label{Class: "warn", Sign: "≠", Text: fmt.Sprintf("The %s depends on %s (p %s).", subject, p.ByText(), display.PValue(d.P))})
 		default:
-			p.Findings = append(p.Findings, display.Label{Class: "", Sign: "=", Text: fmt.Sprintf("There is no evidence that the %s depends on %s (p %s).", subject, p.By, display.PValue(d.P))})
+			p.Findings = append(p.Findings, display.Label{Class: "", Sign: "=", Text: fmt.Sprintf("There is no evidence that the %s depends on %s (p %s).", subject, p.ByText(), display.PValue(d.P))})
 		}
 	}
 }

@@ -19,7 +19,12 @@ type Choices struct {
 	received experiment.ReceivedNames
 	segments []experiment.Segment
 	rejected map[string]builderForm // the invalid input of each rule builder, by the name of its rule's input
+
+	isForFilters bool
 }
+
+// ForFilters returns the choices for the filters of metrics, which test the properties of events instead of attributes and segments.
+func (c Choices) ForFilters() Choices { return Choices{rejected: c.rejected, isForFilters: true} }
 
 // LoadChoices returns the suggestions for a form. A form works without suggestions, so a failure is only logged.
 func LoadChoices(ctx context.Context, v *web.Visit) Choices {

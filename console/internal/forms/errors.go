@@ -36,7 +36,7 @@ func (m *Errors) Wrong() []string { return slices.Sorted(maps.Keys(m.Problems)) 
 func (*Errors) Where(field string) string {
 	parts := strings.Split(field, "].")
 	last := len(parts) - 1
-	rows := map[string]string{"ramp": "ramp step", "requires": "prerequisite", "schedule": "step"}
+	rows := map[string]string{"ramp": "ramp step", "requires": "prerequisite", "schedule": "step", "step_filters": "filter of step"}
 	for i, row := range parts[:last] {
 		list, at, _ := strings.Cut(row, "[")
 		index, _ := strconv.Atoi(at) // the form generates valid indexes

@@ -19,6 +19,7 @@ import (
 const (
 	addConditionButton    = "add-condition "
 	removeConditionButton = "remove-condition "
+	showFiltersButton     = "show-filters "
 )
 
 // builderForm is the input of a rule builder.
@@ -29,8 +30,12 @@ type builderForm struct {
 	Join    string // "and" or "or"
 }
 
-// builderInput returns the name of a rule builder's input, such as rules[0].condition.value for the rule rules[0].when.
-func builderInput(field, part string) string {
+// builderInput returns the name of a rule builder's input, such as rules[0].condition.value for the rule rules[0].when. A metric has
+// several filters, so their inputs start with the filter's whole name.
+func (c Choices) builderInput(field, part string) string {
+	if c.isForFilters {
+		return field + ".condition." + part
+	}
 	return field[:strings.LastIndex(field, ".")+1] + "condition." + part
 }
 
@@ -38,7 +43,7 @@ func builderInput(field, part string) string {
 // applies the builder, so that a condition is not lost if the user previews the form without pressing "Add condition". If
 // the condition is invalid, ExtendRule does not add it, and records the problem in errs.
 func (c Choices) ExtendRule(v *web.Visit, errs *Errors, ruleField string) string {
-	posted := func(part string) string { return v.Posted(builderInput(ruleField, part)) }
+	posted := func(part string) string { return v.Posted(c.builderInput(ruleField, part)) }
 	typed := builderForm{rulebuilder.Condition{Attribute: posted("attribute"), Operator: posted("operator"), Value: posted("value")}, posted("segment"), posted("join")}
 	rule, join := removeCondition(v, errs, ruleField), rulebuilder.And
 	if typed.Join == "or" {
@@ -54,7 +59,7 @@ func (c Choices) ExtendRule(v *web.Visit, errs *Errors, ruleField string) string
 			if invalid, ok := errors.AsType[*experiment.InvalidError](err); ok {
 				field, reason = invalid.Field, invalid.Reason
 			}
-			errs.Problems[builderInput(ruleField, field)], c.rejected[ruleField] = display.Sentence(reason), typed
+			errs.Problems[c.builderInput(ruleField, field)], c.rejected[ruleField] = display.Sentence(reason), typed
 			return rule
 		}
 		rule = join(rule, text)
@@ -62,7 +67,7 @@ func (c Choices) ExtendRule(v *web.Visit, errs *Errors, ruleField string) string
 	if typed.Segment != "" {
 		rule = join(rule, rulebuilder.InSegment(typed.Segment))
 	}
-	if pressed {
+	if pressed || v.Posted("do") == showFiltersButton+ruleField {
 		errs.Focus = ruleField
 	}
 	return rule
@@ -91,13 +96,15 @@ func removeButtonPrefix(ruleField, rule string) string {
 
 // PressedBuilderButton reports whether the form was submitted with a button of a rule builder.
 func PressedBuilderButton(v *web.Visit) bool {
-	return strings.HasPrefix(v.Posted("do"), addConditionButton) || strings.HasPrefix(v.Posted("do"), removeConditionButton)
+	verb, _, _ := strings.Cut(v.Posted("do"), " ")
+	return slices.Contains([]string{addConditionButton, removeConditionButton, showFiltersButton}, verb+" ")
 }
 
 // RuleEditor is the template data for a rule's text field, its conditions and its builder.
 type RuleEditor struct {
 	Rule, Attribute, Operator, Value, Segment, Join Input
 
+	AddLabel   string       // of the button that adds the condition
 	Outline    *ruleOutline // nil if the rule is empty or invalid
 	Unreceived []string     // the rule's attributes that no request has had
 }
@@ -121,11 +128,13 @@ func newRuleOutline(o rulebuilder.Outline, buttonPrefix string) ruleOutline {
 func (c Choices) RuleEditor(rule Input) RuleEditor {
 	typed := c.rejected[rule.Name]
 	newInput := func(part, label, value string) Input {
-		return rule.form.Input(builderInput(rule.Name, part), label, value, "")
+		return rule.form.Input(c.builderInput(rule.Name, part), label, value, "")
 	}
 	var operators []Option
 	for _, o := range rulebuilder.Operators() {
-		operators = append(operators, Option{o.Key, o.Label})
+		if !c.isForFilters || o.FitsFilter() {
+			operators = append(operators, Option{o.Key, o.Label})
+		}
 	}
 	e := RuleEditor{
 		Rule:      rule,
@@ -134,6 +143,11 @@ func (c Choices) RuleEditor(rule Input) RuleEditor {
 		Value:     newInput("value", "Attribute value", typed.Value),
 		Segment:   newInput("segment", "Segment", typed.Segment).Offering(c.listSegmentOptions()...),
 		Join:      newInput("join", "Join to the rule with", typed.Join).Offering(Option{"and", "and"}, Option{"or", "or"}),
+		AddLabel:  "Add condition",
+	}
+	if c.isForFilters {
+		e.Attribute.Label, e.Attribute.List, e.Operator.Label, e.Value.Label = "Event property", "", "Comparison", "Property value"
+		e.Join.Label, e.AddLabel = "Join to the filter with", "Add to filter"
 	}
 	compiled, err := targeting.Compile(rule.Value)
 	if err != nil {

@@ -23,6 +23,8 @@ type Summary struct {
 	Metrics  []metricSummary
 	Method   string // describes the statistical test
 	Warnings []string
+
+	Precedent string // If set, the page recommends a planned run, for the traffic of the experiment with this key.
 }
 
 // HasGuardrail reports whether any metric is a guardrail.
@@ -33,10 +35,11 @@ func (s Summary) HasGuardrail() bool {
 // metricSummary says what a metric measures and how it affects the decision.
 type metricSummary struct{ Role, Title, Measures, Effect string }
 
-// LoadSummary is NewSummary with warnings about events that xpd has not received.
+// LoadSummary is NewSummary with warnings about events that xpd has not received, and with advice on the method.
 func LoadSummary(ctx context.Context, v *web.Visit, d experiment.Definition) *Summary {
 	s := NewSummary(d)
 	s.Warnings = append(s.Warnings, unknownEvents(ctx, v, d.Metrics)...)
+	s.Precedent = findPrecedent(ctx, v, d)
 	return s
 }
 

@@ -81,7 +81,7 @@ type sharedPage struct {
 
 // Form returns the fields of the metric.
 func (p *sharedPage) Form() metricform.Inputs {
-	return metricform.Inputs{Draft: p.Draft, Errors: &p.Errors, Fixed: !p.New}
+	return metricform.Inputs{Draft: p.Draft, Errors: &p.Errors, Fixed: !p.New, Choices: p.Choices}
 }
 
 func editSharedMetric(v *web.Visit) error {
@@ -104,6 +104,7 @@ func editSharedMetric(v *web.Visit) error {
 		p.Users, title = p.Is.Users, p.Is.Title()
 	}
 	done := ""
+	p.Choices = forms.LoadChoices(ctx, v)
 	switch {
 	case v.Posted("do") == "delete":
 		done, err = "deleted", p.AddAPIError(v.API.SharedMetrics().Delete(ctx, p.Is.Key, p.Version))
@@ -119,7 +120,6 @@ func editSharedMetric(v *web.Visit) error {
 	if done != "" && !p.HasErrors() {
 		return v.Redirect(web.Root + "metrics?done=" + done)
 	}
-	p.Choices = forms.LoadChoices(ctx, v)
 	return v.Show(p.Status(), "metric-form", title, p)
 }
 
@@ -127,6 +127,9 @@ func editSharedMetric(v *web.Visit) error {
 // and leaves the problems or the preview in p. The function taken reports whether a metric key already exists.
 func (p *sharedPage) save(ctx context.Context, v *web.Visit, taken func(string) bool) (done string, err error) {
 	p.Draft, p.Description, p.Default = metricform.ReadDraft(v.Request.PostForm, ""), v.Posted("description"), v.Request.PostForm.Has("default")
+	if p.Draft = p.Draft.WithBuiltFilters(v, p.Choices, &p.Errors, ""); forms.PressedBuilderButton(v) {
+		return "", nil
+	}
 	d := p.Draft
 	if d.Shared = false; p.New {
 		names := forms.KeyAndName{Key: d.Key, Name: d.Name}.Normalized()
@@ -137,7 +140,7 @@ func (p *sharedPage) save(ctx context.Context, v *web.Visit, taken func(string) 
 	if !p.Default { // each experiment chooses the metric's role
 		d.Role, d.Margin = metricform.RoleGoal, ""
 	}
-	m := experiment.SharedMetric{Metric: d.ToMetric(p.Problems, ""), Description: p.Description, Default: p.Default}
+	m := experiment.SharedMetric{Metric: metricform.KeepUnchangedFilters(d.ToMetric(p.Problems, ""), p.Is.Metric), Description: p.Description, Default: p.Default}
 	if p.HasErrors() {
 		return "", nil
 	}
@@ -146,7 +149,7 @@ func (p *sharedPage) save(ctx context.Context, v *web.Visit, taken func(string) 
 		return m, err
 	})
 	if err != nil {
-		return "", p.AddAPIError(err, append(metricform.Fields(), "description", "default", "reason")...)
+		return "", p.AddAPIError(err, append(d.Fields(), "description", "default", "reason")...)
 	}
 	if saved {
 		return "saved", nil

@@ -24,6 +24,9 @@ type Draft struct {
 	Steps, Per, FromHours, ToHours, Quantile, BaselineDays, Cap, CapQuantile string
 	Where                                                                    string // the filter on event properties, one condition per line
 
+	Filter, PerFilter, Property string
+	StepFilters                 []stepFilter
+
 	Shared  bool  // the metric refers to a shared metric, which is defined once for all experiments
 	Version int64 // the version of the shared metric
 	Newest  int64 // the version to upgrade to, or 0
@@ -66,10 +69,13 @@ func DraftOf(m experiment.Metric) Draft {
 		Key: m.Key, Name: m.Name, Kind: string(m.Kind), Event: m.Event, Role: RoleOf(m), LowerIsBetter: m.LowerIsBetter, SkipUnsigned: m.SkipUnsigned, Per: m.Per,
 		Margin:   forms.NumberText(math.Round(1e8*m.Margin) / 1e6), // in percent, rounded to hide floating-point error
 		Quantile: forms.NumberText(m.Quantile), CapQuantile: forms.NumberText(m.CapQuantile), BaselineDays: forms.NumberText(float64(m.BaselineDays)),
-		Shared: m.Shared, Version: m.SharedVersion,
+		Shared: m.Shared, Version: m.SharedVersion, Filter: m.Filter, PerFilter: m.PerFilter, Property: m.Property,
 	}
 	if m.Steps != nil {
 		d.Steps = strings.Join(*m.Steps, ", ")
+		for i, step := range *m.Steps {
+			d.StepFilters = append(d.StepFilters, stepFilter{step, m.StepFilter(i)})
+		}
 	}
 	if m.Window != nil {
 		d.FromHours, d.ToHours = forms.NumberText(m.Window.FromHours), forms.NumberText(m.Window.ToHours)
@@ -91,6 +97,7 @@ func ReadDraft(q url.Values, prefix string) Draft {
 		SkipUnsigned: q.Has(prefix + "skip_unsigned"), Shared: q.Has(prefix + "shared_version"),
 		Margin: get("margin"), Steps: get("steps"), Per: get("per"), FromHours: get("window.from_hours"), ToHours: get("window.to_hours"),
 		Quantile: get("quantile"), BaselineDays: get("baseline_days"), Cap: get("cap"), CapQuantile: get("cap_quantile"), Where: get("where"),
+		Filter: get("filter"), PerFilter: get("per_filter"), Property: get("property"), StepFilters: readStepFilters(q, prefix),
 	}
 	d.Version, _ = strconv.ParseInt(get("shared_version"), 10, 64) // 0 lets the API choose the version
 	d.Newest, _ = strconv.ParseInt(get("newest"), 10, 64)
@@ -98,15 +105,16 @@ func ReadDraft(q url.Values, prefix string) Draft {
 }
 
 // Fields returns the names of a metric's inputs, in page order.
-func Fields() []string {
-	return []string{
-		"name", "event", "kind", "role", "key", "margin", "steps", "per", "window.from_hours", "window.to_hours", "quantile", "baseline_days", "cap", "cap_quantile", "where",
-	}
+func (m Draft) Fields() []string {
+	return append([]string{
+		"name", "event", "kind", "role", "key", "margin", "steps", "per", "window.from_hours", "window.to_hours", "property", "quantile", "baseline_days",
+		"cap", "cap_quantile", "where",
+	}, m.listFilterInputs()...)
 }
 
 // More reports whether the metric uses any advanced setting.
 func (m Draft) More() bool {
-	return m.SkipUnsigned || m.Steps+m.Per+m.FromHours+m.ToHours+m.Quantile+m.BaselineDays+m.Cap+m.CapQuantile+m.Where+m.Margin != ""
+	return m.SkipUnsigned || m.Steps+m.Per+m.FromHours+m.ToHours+m.Quantile+m.BaselineDays+m.Cap+m.CapQuantile+m.Where+m.Margin+m.Filter+m.PerFilter+m.Property != ""
 }
 
 // ToMetric converts the input to a metric. For a shared metric it sets only the role and the version, because the API
@@ -143,6 +151,7 @@ func (m Draft) ToMetric(errs forms.Problems, field string) experiment.Metric {
 		}
 	}
 	out.Where = errs.ParseFilter(field+"where", m.Where)
+	out.Filter, out.PerFilter, out.Property, out.StepFilters = m.Filter, m.PerFilter, m.Property, m.parseStepFilters(errs, field)
 	return out
 }
 
@@ -176,8 +185,9 @@ type Inputs struct {
 	Draft
 	*forms.Errors
 
-	At    string // the prefix of the inputs' names
-	Fixed bool   // the metric's key cannot be changed
+	At      string // the prefix of the inputs' names
+	Fixed   bool   // the metric's key cannot be changed
+	Choices forms.Choices
 
 	// The following fields apply only to a shared metric.
 	Is      experiment.Metric        // the definition that the form refers to
@@ -201,6 +211,6 @@ func (Inputs) Measures(m experiment.Metric) string { return Describe(m) }
 
 // Open reports whether the advanced settings are expanded.
 func (f Inputs) Open() bool {
-	advanced := Fields()[4:] // the first four inputs are always visible
-	return f.More() || slices.ContainsFunc(advanced, func(name string) bool { return f.Problems[f.At+name] != "" })
+	advanced := f.Fields()[4:] // the first four inputs are always visible
+	return f.More() || slices.ContainsFunc(advanced, func(name string) bool { return f.Problems[f.At+name] != "" || f.Focus == f.At+name })
 }

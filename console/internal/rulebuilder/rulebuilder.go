@@ -61,6 +61,9 @@ func Operators() []Operator {
 	}
 }
 
+// FitsFilter reports whether the filter of a metric can use o.
+func (o Operator) FitsFilter() bool { return o.operand != textValue && o.operand != elementValue }
+
 // Condition is the input of the builder.
 type Condition struct {
 	Attribute string

@@ -26,7 +26,7 @@ type Report struct {
 	Tolerance   time.Duration `default:"1m" placeholder:"DURATION" help:"Count events up to this long before the exposure, to allow for clock skew."`
 	AfterStop   time.Duration `default:"0s" placeholder:"DURATION" help:"Count events for this long after the run stopped."`
 	Conflicting bool          `help:"Include units that were exposed to more than one treatment."`
-	By          string        `placeholder:"PROPERTY" help:"Break down the results by this event property, such as device."`
+	By          string        `placeholder:"DIMENSION" help:"Break down the results by an event property or a kept attribute, by unit:returning, by experiment:KEY, or by two of these, such as device,country."`
 	Days        int           `placeholder:"N" help:"Break down the results by day since exposure, for this many days, to show whether an effect lasts."`
 	AsOf        string        `placeholder:"TIME" help:"Count only data received by this time, such as 2026-03-13T00:00:00Z."`
 	Afresh      bool          `name:"recompute" aliases:"afresh" help:"Recompute the report from all events, replace its stored result, and evaluate its interim analyses again."`
@@ -52,7 +52,7 @@ func (c *Report) Validate(parsed *kong.Context) error {
 		}
 	}
 	if uses > 1 {
-		return errors.New("--by takes one property: run the command once for each property")
+		return errors.New("--by can be given only once: to combine two dimensions, write --by device,country")
 	}
 	return nil
 }
