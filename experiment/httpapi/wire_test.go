@@ -10,6 +10,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/xpd-platform/xpd/client"
@@ -17,6 +18,7 @@ import (
 	"github.com/xpd-platform/xpd/experiment/httpapi"
 	"github.com/xpd-platform/xpd/experiment/pgstore"
 	"github.com/xpd-platform/xpd/internal/pgtest"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/migrations"
 )
 
@@ -61,7 +63,9 @@ func aaDefinition() client.Definition {
 // fails until a new field is added to the test definitions, so no field is lost unnoticed.
 func TestWire_everyField(t *testing.T) {
 	t.Parallel()
-	store := newPGStore(t, clock)
+	pool := pgtest.NewMigrated(t, migrations.Apply)
+	testkit.Must(pool.Exec(t.Context(), `UPDATE event_retention SET months = 1`))(t) // A run's history then has a limit.
+	store := newPGStoreOn(t, pool, clock)
 	a := newAPI(t, func(o *httpapi.Options) { o.Layers, o.Experiments, o.Past = store, store, store })
 	ctx, want := t.Context(), everything()
 	if empty := emptyFields("Definition", reflect.ValueOf(want), reflect.ValueOf(aaDefinition())); len(empty) > 0 {
@@ -89,6 +93,7 @@ func TestWire_everyField(t *testing.T) {
 	if diff := cmp.Diff(aaDefinition(), aa.Definition); diff != "" {
 		t.Errorf("an A/A test (-sent +returned):\n%s", diff)
 	}
+	aa = testkit.Must(a.client.MoveExperiment(ctx, aa.Key, client.Start, 0))(t)
 	created, err := a.client.CreateExperiment(ctx, want)
 	if err != nil {
 		t.Fatal(err)
@@ -145,7 +150,11 @@ func TestWire_everyField(t *testing.T) {
 
 func newPGStore(t *testing.T, now func() time.Time) *pgstore.Store {
 	t.Helper()
-	pool := pgtest.NewMigrated(t, migrations.Apply)
+	return newPGStoreOn(t, pgtest.NewMigrated(t, migrations.Apply), now)
+}
+
+func newPGStoreOn(t *testing.T, pool *pgxpool.Pool, now func() time.Time) *pgstore.Store {
+	t.Helper()
 	store, err := pgstore.New(pgstore.Options{
 		DB: pgtest.DB{Pool: pool}, Now: now, Logger: slog.New(slog.DiscardHandler), Registry: prometheus.NewRegistry(),
 		Compile:    func(string) (experiment.Rule, error) { return nil, nil }, //nolint:nilnil // these tests evaluate no rules

@@ -60,7 +60,7 @@ func TestWriteText_saysHowDaysDifferFromTheRun(t *testing.T) {
 	t.Parallel()
 	m := content.Metric{Metric: "sales", DefinedAs: &experiment.Metric{BaselineDays: 7}}
 	var text strings.Builder
-	if err := (content.Report{Days: []content.Day{{Metrics: []content.Metric{m}}}}).WriteText(&text); err != nil {
+	if err := (content.Report{Metrics: []content.Metric{m}, Days: []content.Day{{Metrics: []content.Metric{{Metric: m.Metric}}}}}).WriteText(&text); err != nil {
 		t.Fatal(err)
 	}
 	if got := text.String(); !strings.Contains(got, "not adjusted") {

@@ -128,7 +128,7 @@ func send(t *testing.T, req *http.Request, accept ...string) *httptest.ResponseR
 		Edits:      []report.Edit{{Version: 2, At: time.Unix(2, 0), Author: "anna", Field: "slots", What: "w", Why: "w", Accepted: true}},
 	}
 	results := []report.Result{{Treatment: "blue", Steps: []int64{2, 1}, Weighted: &effect.Estimate, Comparison: &report.Comparison{
-		Difference: effect, Lift: effect, Adjusted: &report.Adjusted{Difference: effect, Lift: effect},
+		Difference: effect, Lift: effect, Adjusted: &report.Adjusted{Difference: effect, Lift: effect, UnitsSaved: 9},
 		Watched:   &report.Watched{Difference: effect.Interval, Lift: effect.Interval},
 		Intervals: &content.Intervals{Difference: effect.Interval, Lift: effect.Interval}, Stratified: &content.Stratified{}, Withheld: content.TooFew,
 		RobustP: effect.Estimate, Untestable: "u",
@@ -145,6 +145,7 @@ func send(t *testing.T, req *http.Request, accept ...string) *httptest.ResponseR
 	missing := content.MissingMonths{Months: []string{"2026-01"}, OnlyErased: true}
 	full.Breakdown.Missing, full.LeftOut.Erased, full.LeftOut.IsUneven = &missing, 1, true
 	full.Missing = &content.MissingEvents{MissingMonths: missing, Metrics: []string{"m"}, OnlyBaseline: true, SplitOrders: &content.SplitOrders{Months: missing.Months}}
+	full.MissingHistory, full.OtherUnitTypes, full.Method.IsAdjusted, full.Method.TunedUnits = &missing, []content.OtherUnitType{{}}, true, 5000
 	full.Analyses = []content.Analysis{{Look: 1, Waiting: true, Metrics: full.Metrics}}
 	full.Method.Plan = &content.Plan{At: new(time.Unix(2, 0)), Next: 50, Shown: content.AnalysisInterim, Analyzed: 25, Overrun: true, Pending: &full.Analyses[0]}
 	full.Place, full.Source = &pipeline.Place{Generation: 1, Position: 2}, &content.Source{From: content.FromClickHouse, Except: []string{"m"}, Why: "both"}
@@ -165,7 +166,7 @@ func send(t *testing.T, req *http.Request, accept ...string) *httptest.ResponseR
 	full.AgainstBaseline = &content.AgainstBaseline{Treatment: "green", Metrics: full.Metrics}
 	full.Checks = &content.Checks{Overlaps: []content.Overlap{{Experiment: "banner"}}}
 	full.Differing, full.Days = []report.Differing{{Metric: "m", Treatment: "blue", Untestable: "u"}}, []report.Day{{Metrics: full.Metrics}}
-	full.MovedOut, full.AsOf, full.Segments = true, new(time.Unix(2, 0)), []report.Segment{{Segment: "mobile", Others: 2, Treatments: full.Treatments, Metrics: full.Metrics}}
+	full.MovedOut, full.AsOf, full.Segments = true, new(time.Unix(2, 0)), []report.Segment{{Segment: "mobile", Values: []string{"a", "b"}, Others: 2, Treatments: full.Treatments, Metrics: full.Metrics}}
 	r := chi.NewRouter()
 	logger := slog.New(slog.DiscardHandler)
 	guard := access.New(access.Options{Logger: logger, Registry: prometheus.NewRegistry()})
