@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -14,6 +15,7 @@ import (
 	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/report"
 	"github.com/xpd-platform/xpd/report/content"
+	"github.com/xpd-platform/xpd/report/reporttest"
 )
 
 const newerData = "Newer data exists"
@@ -310,4 +312,36 @@ func TestStoredBreakdown_dropsTheValueOfAnErasedUser(t *testing.T) {
 		}
 	}
 	s.expectOutdated(false)
+}
+
+func TestStoredBreakdown_dropsTheKeptAttributeOfAnErasedUser(t *testing.T) {
+	t.Parallel()
+	s, ctx := newStory(t, func(d *experiment.Definition) {
+		d.KeepAttributes, d.Slots = []string{"city"}, []experiment.SlotRange{{From: 0, To: experiment.SlotCount}}
+	}), t.Context()
+	s.runStore(t)
+	s.Reporter = s.runReporter(t, report.Options{Engine: reporttest.Engine(t), StoreAbove: 1, Now: s.now})
+	s.simulateWave(100, 10, 12)
+	for id, city := range map[string]string{"ann": "Tiny Village", "bob": "Oslo"} {
+		testkit.Must(s.Decide(ctx, experiment.Question{Unit: unit(id), Attributes: map[string]any{"city": city}}))(t)
+		testkit.Must(s.Expose(ctx, unit(id), []experiment.ExposureRequest{{Experiment: "button"}}))(t)
+	}
+	s.moveToState(experiment.StateStopped)
+	for _, want := range []bool{true, false} {
+		for _, by := range []string{"city", "unit:returning,city"} {
+			r := testkit.Must(s.ReportWith(ctx, "button", report.Settings{By: by}))(t)
+			if slices.ContainsFunc(r.Segments, func(g content.Segment) bool { return strings.HasSuffix(g.Segment, "Tiny Village") }) != want {
+				t.Errorf("the breakdown by %s shows the value: %t, want %t", by, !want, want)
+			}
+		}
+		var isStored bool
+		s.runKeeper()
+		testkit.NoError(t, s.pool.QueryRow(ctx, `SELECT EXISTS (SELECT FROM report_result WHERE strpos(result::text, 'Tiny Village') > 0)`).Scan(&isStored))
+		if isStored != want {
+			t.Errorf("the table report_result has the value: %t, want %t", isStored, want)
+		}
+		if want {
+			testkit.Must(s.ForgetUnit(ctx, unit("ann")))(t)
+		}
+	}
 }
