@@ -110,16 +110,19 @@ func hasHistory(byStratum []map[int16]sums) bool {
 const minAdjustedContributors = 30
 
 // isRegressed reports whether a comparison uses the result of regress. The result does not depend on the units' treatments.
+//
+// The converted units limit the contributors, because countContributors overestimates their number if values are capped or cancel each other.
 func isRegressed(m experiment.Metric, strata []robust.Stratum[sums]) bool {
-	var unconverted float64
+	var converted, unconverted float64
 	for _, s := range strata {
 		if s.Control.adjustment == nil || s.Treatment.adjustment == nil {
 			return false
 		}
 		c, t := float64(s.Control.summary.N), float64(s.Treatment.summary.N)
+		converted += float64(s.Control.converted+s.Treatment.converted) * min(c, t) / (c + t)
 		unconverted += (1 - float64(s.Control.converted+s.Treatment.converted)/(c+t)) * min(c, t)
 	}
-	return countContributors(m, strata) >= minAdjustedContributors && (!m.Kind.Traits().Share || unconverted >= minAdjustedContributors)
+	return min(countContributors(m, strata), converted) >= minAdjustedContributors && (!m.Kind.Traits().Share || unconverted >= minAdjustedContributors)
 }
 
 // testRegressed compares two adjusted values with a z-test. As in stats.Adjusted, the lift is relative to the control's unadjusted value.

@@ -15,7 +15,11 @@ import (
 // the cumulative total, and the range of periods [begins, ends) for which that total applies. The other columns are
 // those of unitsSQL.
 func cumulativeTotalsSQL(q *Query, s Scope, m experiment.Metric) string {
-	trailingColumns := eachTally(`0 AS @`) + `, 0 AS volume, 0 AS unsigned, period AS begins, lead(period) OVER past AS ends`
+	volumeColumn, cumulativeVolume := "", `0`
+	if s.usesHistory(m) && m.Kind.Traits().Additive { // The volume helps to decide whether a comparison is adjusted, as in the report.
+		volumeColumn, cumulativeVolume = `, coalesce(sum(magnitude) FILTER (WHERE fate = 'counts'), 0) AS volume`, `sum(volume) OVER past`
+	}
+	trailingColumns := eachTally(`0 AS @`) + `, ` + cumulativeVolume + ` AS volume, 0 AS unsigned, period AS begins, lead(period) OVER past AS ends`
 	if m.Kind.Traits().Steps {
 		return `
 	SELECT unit_key, treatment, step::text AS currency, true AS acted, 1::bigint AS counted, 0::numeric AS value, ` + trailingColumns + `
@@ -45,7 +49,7 @@ func cumulativeTotalsSQL(q *Query, s Scope, m experiment.Metric) string {
 		` + cumulativeColumns + trailingColumns + `
 	FROM (
 		SELECT unit_key, treatment, currency, period, bool_or(acted) AS acted,
-			sum(events) FILTER (WHERE fate = 'counts') AS counted, coalesce(sum(value) FILTER (WHERE fate = 'counts'), 0) AS value` + secondaryColumns + `
+			sum(events) FILTER (WHERE fate = 'counts') AS counted, coalesce(sum(value) FILTER (WHERE fate = 'counts'), 0) AS value` + secondaryColumns + volumeColumn + `
 		FROM (` + events + `) act
 		WHERE fate IN ('counts', 'other', 'pair')
 		GROUP BY unit_key, treatment, currency, period
