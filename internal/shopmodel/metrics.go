@@ -2,6 +2,7 @@ package shopmodel
 
 import (
 	"fmt"
+	"math"
 	"time"
 )
 
@@ -19,6 +20,13 @@ type Metric struct {
 	CapQuantile  float64    `json:"cap_quantile"`
 	Quantile     float64    `json:"quantile"`
 	SkipUnsigned bool       `json:"skip_unsigned"`
+	Filter       string     `json:"filter"`
+	PerFilter    string     `json:"per_filter"`
+	StepFilters  []string   `json:"step_filters"`
+	Property     string     `json:"property"`
+
+	// Rules has the meaning of each filter's text, because the model has no parser.
+	Rules map[string]Rule `json:"-"`
 
 	// Currency selects the orders of a metric that measures money. Each currency is analyzed separately.
 	Currency string `json:"-"`
@@ -31,7 +39,15 @@ type Window struct {
 }
 
 // IsMoney reports whether the metric needs a Currency.
-func (m Metric) IsMoney() bool { return m.Kind == "sales" || m.Kind == "discounts" }
+func (m Metric) IsMoney() bool {
+	return m.Kind == "sales" || m.Kind == "discounts" || m.Kind == "order_quantile"
+}
+
+func (m Metric) isRate() bool {
+	return m.Kind == "conversion" || m.Kind == "retention" || m.Kind == "funnel"
+}
+
+func (m Metric) isQuantile() bool { return m.Kind == "quantile" || m.Kind == "order_quantile" }
 
 // observation is what one unit contributes to a metric.
 type observation struct {
@@ -42,9 +58,13 @@ type observation struct {
 	values      []float64 // of the single events, for a quantile
 	isConverted bool
 	wasActive   bool // The unit has an event in its baseline.
+
+	volume     float64 // the sum of the absolute amounts that make up the value
+	stratum    int
+	covariates []float64
 }
 
-// observe returns false for a unit that the metric excludes: its window is open, or it contributes nothing to a ratio or a quantile.
+// observe returns false for a unit whose window is open.
 func (m Metric) observe(u Unit, scope Scope) (observation, bool) {
 	start := u.ExposedAt.Add(-scope.Tolerance)
 	events := m.eventsBetween(u, start, time.Time{})
@@ -67,11 +87,18 @@ func (m Metric) observe(u Unit, scope Scope) (observation, bool) {
 		before := m.measure(m.eventsBetween(Unit{Events: u.Earlier}, u.ExposedAt.AddDate(0, 0, -m.BaselineDays), start))
 		o.baseline, o.wasActive = before.value, before.isConverted
 	}
-	if m.Kind == "quantile" {
-		return o, len(o.values) > 0
-	}
-	return o, o.per > 0 || o.value != 0
+	return o, true
 }
+
+// omits reports whether a unit contributes nothing to a ratio or a quantile.
+func (m Metric) omits(o observation) bool {
+	if m.isQuantile() {
+		return len(o.values) == 0
+	}
+	return o.isEmpty()
+}
+
+func (o observation) isEmpty() bool { return o.per == 0 && o.value == 0 }
 
 // eventsBetween returns the unit's events that the metric may use, from the first time until before the second, which can be zero.
 func (m Metric) eventsBetween(u Unit, from, to time.Time) (events []Event) {
@@ -87,26 +114,37 @@ func (m Metric) eventsBetween(u Unit, from, to time.Time) (events []Event) {
 }
 
 func (m Metric) measure(events []Event) (o observation) {
+	seen := map[string]bool{}
 	for _, e := range events {
 		if m.isInDenominator(e) {
 			o.per++
 		}
-		if o.isConverted = o.isConverted || m.matches(e) && !e.isRefund(); !m.isInNumerator(e) {
+		if o.isConverted = o.isConverted || m.converts(e); !m.isInNumerator(e) {
 			continue
 		}
 		switch m.Kind {
 		case "conversion", "retention":
 			o.value = 1
 		case "count":
-			o.value++
+			o.add(1)
 		case "mean":
-			o.value += *e.Value
+			o.add(*m.valueOf(e))
 		case "sales":
-			o.value += float64(e.Total - e.Discounts)
+			refunded := e.refunded.Total - e.refunded.Discounts
+			o.add(float64(e.Total - e.Discounts - refunded))
+			o.add(float64(refunded))
 		case "discounts":
-			o.value += float64(e.Discounts)
+			o.add(float64(e.Discounts - e.refunded.Discounts))
+			o.add(float64(e.refunded.Discounts))
 		case "quantile":
-			o.values = append(o.values, *e.Value)
+			o.values = append(o.values, *m.valueOf(e))
+		case "order_quantile":
+			o.values = append(o.values, float64(e.Total-e.Discounts))
+		case "distinct", "active_days":
+			if key := m.distinguish(e); !seen[key] {
+				seen[key] = true
+				o.add(1)
+			}
 		}
 	}
 	if m.Per == "" {
@@ -115,42 +153,65 @@ func (m Metric) measure(events []Event) (o observation) {
 	return o
 }
 
+func (o *observation) add(amount float64) {
+	o.value, o.volume = o.value+amount, o.volume+math.Abs(amount)
+}
+
+// distinguish returns the text that a unit counts only once: the event's day, or the printed value of the metric's property.
+func (m Metric) distinguish(e Event) string {
+	if m.Kind == "active_days" {
+		return e.At.UTC().Format(time.DateOnly)
+	}
+	return fmt.Sprint(e.Properties[m.Property])
+}
+
+// valueOf returns the number that the metric reads from an event, or nil.
+func (m Metric) valueOf(e Event) *float64 {
+	if m.Property != "" && m.needsValue() {
+		return e.Properties.parseNumber(m.Property)
+	}
+	return e.Value
+}
+
+func (m Metric) needsValue() bool { return m.Kind == "mean" || m.Kind == "quantile" }
+
 func (m Metric) matches(e Event) bool {
-	matching, _ := m.compareProperties(e)
-	return e.Type == m.Event && matching == len(m.Where)
+	return e.Type == m.Event && m.evaluateOwnFilters(e, False) == True
+}
+
+// converts reports whether an event makes its unit count as converted. A metric of distinct values ignores events without its property.
+func (m Metric) converts(e Event) bool {
+	return m.matches(e) && !e.isRefund() && !m.lacksDistinctValue(e)
+}
+
+func (m Metric) lacksDistinctValue(e Event) bool {
+	return m.Kind == "distinct" && e.Properties[m.Property] == nil
 }
 
 func (m Metric) isInNumerator(e Event) bool {
-	lacksValue := (m.Kind == "mean" || m.Kind == "quantile") && e.Value == nil
-	return m.matches(e) && !lacksValue && (m.IsMoney() || !e.isRefund())
+	lacksValue, sumsMoney := m.needsValue() && m.valueOf(e) == nil || m.lacksDistinctValue(e), m.IsMoney() && !m.isQuantile()
+	return m.matches(e) && !lacksValue && (sumsMoney || !e.isRefund())
 }
 
-// isInDenominator counts an event of another type than the metric's unless its properties contradict the filter.
+// isInDenominator applies only PerFilter, if the metric has one. Otherwise an event of another type than the metric's counts unless its
+// properties contradict the metric's own filters.
 func (m Metric) isInDenominator(e Event) bool {
-	if e.Type != m.Per || e.isRefund() {
+	switch {
+	case e.Type != m.Per || e.isRefund():
 		return false
-	}
-	if m.Per == m.Event {
+	case m.PerFilter != "":
+		return m.satisfies(m.PerFilter, e)
+	case m.Per == m.Event:
 		return m.isInNumerator(e)
 	}
-	_, differing := m.compareProperties(e)
-	return differing == 0
+	return m.evaluateOwnFilters(e, Unknown) != False
 }
 
-// compareProperties counts the filter's properties that the event has with the same value, and with another value. Two values
-// are equal if they print the same.
-func (m Metric) compareProperties(e Event) (matching, differing int) {
-	for name, want := range m.Where {
-		if value, has := e.Properties[name]; has && fmt.Sprint(value) == fmt.Sprint(want) {
-			matching++
-		} else if has {
-			differing++
-		}
-	}
-	return matching, differing
+func (m Metric) matchesStep(step int, e Event) bool {
+	return e.Type == m.Steps[step] && !e.isRefund() && (m.StepFilters == nil || m.satisfies(m.StepFilters[step], e))
 }
 
-// observeFunnel applies the filter only to the last event. Only the time of the exposure can exclude a unit. A first step whose
+// observeFunnel applies Where and Filter only to the last event. Only the time of the exposure can exclude a unit. A first step whose
 // window is still open does not count yet, even if the unit has completed the funnel.
 func (m Metric) observeFunnel(u Unit, events []Event, scope Scope) (observation, bool) {
 	isOpen := func(start time.Time) bool {
@@ -167,7 +228,7 @@ func (m Metric) observeFunnel(u Unit, events []Event, scope Scope) (observation,
 		case reached > 0 && m.Window != nil && !e.At.Before(addHours(windowStart, m.Window.ToHours)):
 		case reached == len(m.Steps) && m.isInNumerator(e):
 			o.value, o.isConverted = 1, true
-		case reached < len(m.Steps) && e.Type == m.Steps[reached] && !e.isRefund():
+		case reached < len(m.Steps) && m.matchesStep(reached, e):
 			if reached++; reached == 1 {
 				windowStart = e.At
 			}

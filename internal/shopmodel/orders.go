@@ -13,9 +13,10 @@ func (o Order) resolve(version Version, scope Scope) []Event {
 		case !scope.hasHappened(r.At) || !scope.includes(r.At):
 		case r.Currency == net.Currency:
 			net.Total, net.Discounts = net.Total+r.Total, net.Discounts+r.Discounts
+			net.refunded.Total, net.refunded.Discounts = net.Total-version.Total, net.Discounts-version.Discounts
 		default:
 			refund := net
-			refund.Amounts = r.Amounts
+			refund.Amounts, refund.refunded = r.Amounts, Amounts{}
 			foreign = append(foreign, refund)
 		}
 	}

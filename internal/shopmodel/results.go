@@ -17,13 +17,9 @@ type Result struct {
 func (m Metric) Evaluate(units []Unit, scope Scope) map[string]Result {
 	all := m.observeAll(units, scope)
 	capped := m.applyCap(all)
-	byTreatment := map[string][]observation{}
-	for _, o := range all {
-		byTreatment[o.treatment] = append(byTreatment[o.treatment], o)
-	}
 	adjust := fitCUPED(all)
 	results := map[string]Result{}
-	for treatment, group := range byTreatment {
+	for treatment, group := range groupBy(all, func(o observation) string { return o.treatment }) {
 		r := m.summarize(group)
 		if r.Capped, r.Adjusted = capped[treatment], math.NaN(); m.BaselineDays > 0 {
 			r.Adjusted = mean(column(group, adjust))
@@ -35,7 +31,7 @@ func (m Metric) Evaluate(units []Unit, scope Scope) map[string]Result {
 
 func (m Metric) observeAll(units []Unit, scope Scope) (all []observation) {
 	for _, u := range units {
-		if o, counts := m.observe(u, scope); counts {
+		if o, isClosed := m.observe(u, scope); isClosed && !m.omits(o) {
 			all = append(all, o)
 		}
 	}
@@ -84,19 +80,24 @@ func (m Metric) summarize(group []observation) Result {
 			r.Converted++
 		}
 	}
-	if m.Kind == "quantile" {
+	if m.isQuantile() {
 		r.Value, r.Variance = quantile(values, m.Quantile), math.NaN()
 		return r
 	}
-	// The delta method gives the ordinary variance if every denominator is 1.
+	value, influences := linearize(group)
+	r.Value, r.Variance = value, covariance(influences, influences)
+	return r
+}
+
+// linearize returns the value of a group and each unit's influence on that value, by the delta method. If every denominator is 1, an
+// influence is the deviation from the mean.
+func linearize(group []observation) (value float64, influences []float64) {
 	per := mean(column(group, func(o observation) float64 { return o.per }))
 	if per == 0 {
 		per = math.NaN()
 	}
-	r.Value = mean(column(group, func(o observation) float64 { return o.value })) / per
-	residuals := column(group, func(o observation) float64 { return (o.value - r.Value*o.per) / per })
-	r.Variance = covariance(residuals, residuals)
-	return r
+	value = mean(column(group, func(o observation) float64 { return o.value })) / per
+	return value, column(group, func(o observation) float64 { return (o.value - value*o.per) / per })
 }
 
 // fitCUPED returns a function that subtracts from a unit's value what its baseline predicts. The slopes are estimated once, over

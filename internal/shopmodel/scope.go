@@ -3,6 +3,7 @@ package shopmodel
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -13,6 +14,8 @@ type Scope struct {
 	AfterStop time.Duration
 	Tolerance time.Duration
 	From, To  time.Time // the date range; either can be zero
+
+	HistorySince time.Time // The automatic adjustment ignores earlier events.
 }
 
 // Unit is an exposed user, as one report sees the user.
@@ -21,6 +24,12 @@ type Unit struct {
 	ExposedAt time.Time
 	Events    []Event // up to the cut-off, oldest first; each order is one purchase, net of its refunds
 	Earlier   []Event // like Events, but with the exposure as the cut-off, and only for the ID of that exposure
+	History   []Event // like Earlier, but the cut-off precedes the exposure by the tolerance, and by at least a minute
+
+	Stratum        int
+	Attributes     Properties // kept with the assignment
+	IsReturning    bool
+	OtherTreatment string // the earliest treatment in the second experiment
 }
 
 // includes reports whether a time is within the report's cut-off. A live report has no cut-off.
@@ -47,19 +56,48 @@ func (s Scope) hasClosed(end time.Time) bool {
 func (s Story) Units(scope Scope) []Unit {
 	people := s.identify(scope)
 	var units []Unit
-	for person, exposures := range s.groupExposures(scope, people) {
-		first := slices.MinFunc(exposures, func(a, b Exposure) int { return a.At.Compare(b.At) })
+	for person, exposures := range groupExposures(s.Exposures, scope, people) {
+		first := findFirst(exposures)
 		sawTwoTreatments := slices.ContainsFunc(exposures, func(e Exposure) bool { return e.Treatment != first.Treatment })
 		if scope.selects(first.At) && !sawTwoTreatments {
-			earlier := slices.DeleteFunc(s.listEvents(person, Scope{Now: scope.Now, Stop: first.At}, people), func(e Event) bool {
-				return !slices.ContainsFunc(exposures, func(x Exposure) bool { return x.User == e.User && x.At.Equal(first.At) })
-			})
-			units = append(units, Unit{
-				Treatment: first.Treatment, ExposedAt: first.At, Events: s.listEvents(person, scope, people), Earlier: earlier,
-			})
+			units = append(units, s.describeUnit(person, first, exposures, scope, people))
 		}
 	}
 	return units
+}
+
+func (s Story) describeUnit(person string, first Exposure, exposures []Exposure, scope Scope, people identities) Unit {
+	listOwnEvents := func(until Scope) []Event {
+		return slices.DeleteFunc(s.listEvents(person, until, people), func(e Event) bool {
+			return !slices.ContainsFunc(exposures, func(x Exposure) bool { return x.User == e.User && x.At.Equal(first.At) })
+		})
+	}
+	u := Unit{
+		Treatment: first.Treatment, ExposedAt: first.At, Stratum: first.Stratum, Events: s.listEvents(person, scope, people),
+		Earlier:     listOwnEvents(Scope{Now: scope.Now, Stop: first.At}),
+		History:     listOwnEvents(Scope{Now: scope.Now, To: first.At.Add(-max(scope.Tolerance, time.Minute))}),
+		IsReturning: s.wasActiveBefore(first.User, first.At.Add(-day)),
+	}
+	if _, isErased := people.erasedAt[person]; !isErased {
+		u.Attributes = first.Attributes
+	}
+	if others := groupExposures(s.OtherExposures, scope, people)[person]; len(others) > 0 {
+		u.OtherTreatment = findFirst(others).Treatment
+	}
+	return u
+}
+
+// wasActiveBefore reports whether an ID has an event or an order before a time. A cancelled order counts too. The model assumes that
+// orders keep their buyer and their time of placing.
+func (s Story) wasActiveBefore(id string, at time.Time) bool {
+	return slices.ContainsFunc(s.Events, func(e Event) bool { return e.User == id && e.At.Before(at) }) ||
+		slices.ContainsFunc(s.Orders, func(o Order) bool {
+			return slices.ContainsFunc(o.Versions, func(v Version) bool { return v.Buyer == id && v.PlacedAt.Before(at) })
+		})
+}
+
+func findFirst(exposures []Exposure) Exposure {
+	return slices.MinFunc(exposures, func(a, b Exposure) int { return a.At.Compare(b.At) })
 }
 
 // listEvents returns a person's events and orders up to the cut-off, oldest first.
@@ -78,9 +116,9 @@ func (s Story) listEvents(person string, scope Scope, people identities) (events
 	return events
 }
 
-func (s Story) groupExposures(scope Scope, people identities) map[string][]Exposure {
+func groupExposures(exposures []Exposure, scope Scope, people identities) map[string][]Exposure {
 	byPerson := map[string][]Exposure{}
-	for _, e := range s.Exposures {
+	for _, e := range exposures {
 		if scope.hasHappened(e.At) {
 			person := people.at(e.User, e.At)
 			byPerson[person] = append(byPerson[person], e)
@@ -89,12 +127,22 @@ func (s Story) groupExposures(scope Scope, people identities) map[string][]Expos
 	return byPerson
 }
 
-// Segment returns the unit's group in a breakdown: the last value of the property before the exposure, or else the first value
-// after the exposure. The result is empty for a unit without a value.
-func (u Unit) Segment(property string) string {
+// Segment returns the unit's group in one dimension of a breakdown. For a name, that is the kept attribute, or else the last value of the
+// property before the exposure, or else the first value after the exposure. The result is empty for a unit without a value.
+func (u Unit) Segment(dimension string) string {
+	switch attribute, isKept := u.Attributes[dimension]; {
+	case dimension == "unit:returning" && u.IsReturning:
+		return "returning"
+	case dimension == "unit:returning":
+		return "new"
+	case strings.HasPrefix(dimension, "experiment:"):
+		return u.OtherTreatment
+	case isKept:
+		return fmt.Sprint(attribute)
+	}
 	segment := ""
 	for _, e := range u.Events {
-		if value, has := e.Properties[property]; has && (segment == "" || e.At.Before(u.ExposedAt)) {
+		if value, has := e.Properties[dimension]; has && (segment == "" || e.At.Before(u.ExposedAt)) {
 			segment = fmt.Sprint(value)
 		}
 	}

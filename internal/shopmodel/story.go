@@ -1,8 +1,8 @@
 // Package shopmodel is a reference model of the manual's rules for reports, for tests only. Its input is what happened in a
 // shop, not what xpd stored. It uses plain loops and imports nothing from xpd, so that it cannot share a fault with the product.
 //
-// Story.Units applies the rules for identities, orders and the report's scope, and Metric.Evaluate applies the rules for metrics.
-// cmd/xpd/internal/modelcheck compares the results with xpd's reports.
+// Story.Units applies the rules for identities, orders and the report's scope, Metric.Evaluate applies the rules for metrics,
+// and Metric.Adjust applies the automatic variance reduction. cmd/xpd/internal/modelcheck compares the results with xpd's reports.
 package shopmodel
 
 import (
@@ -21,6 +21,8 @@ type Story struct {
 	Erasures  []Erasure
 	Events    []Event
 	Orders    []Order
+
+	OtherExposures []Exposure // in a second experiment, for breakdowns
 }
 
 // Exposure records that a user saw a treatment.
@@ -28,6 +30,9 @@ type Exposure struct {
 	At        time.Time
 	User      string
 	Treatment string
+
+	Stratum    int        // the period of constant weights
+	Attributes Properties // the targeting attributes that the experiment keeps
 }
 
 // SignIn merges an anonymous ID with an account.
@@ -59,6 +64,8 @@ type Event struct {
 	Properties Properties
 	IsUnsigned bool // A browser without a signed user token sent the event.
 	Amounts
+
+	refunded Amounts // the refunds that Amounts includes, if the event stands for an order
 }
 
 // Order is the history of one row in the shop's table of orders.

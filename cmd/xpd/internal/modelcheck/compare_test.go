@@ -6,6 +6,7 @@ import (
 	"maps"
 	"math"
 	"slices"
+	"strings"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -15,33 +16,6 @@ import (
 	"github.com/xpd-platform/xpd/report/content"
 	"github.com/xpd-platform/xpd/stats/figure"
 )
-
-// metricsJSON has every kind and option. xpd and the model each parse the text.
-const metricsJSON = `[
-{"key": "buyers", "kind": "conversion", "event": "purchase"},
-{"key": "orders", "kind": "count", "event": "purchase"},
-{"key": "sales", "kind": "sales", "event": "purchase"},
-{"key": "discounts", "kind": "discounts", "event": "purchase"},
-{"key": "order_value", "kind": "sales", "event": "purchase", "per": "purchase", "cap": 9000},
-{"key": "mobile_sales_per_session", "kind": "sales", "event": "purchase", "per": "session", "where": {"device": "mobile"}},
-{"key": "capped_sales_per_view", "kind": "sales", "event": "purchase", "per": "view", "cap_quantile": 0.875},
-{"key": "mobile_views_per_order", "kind": "count", "event": "view", "per": "purchase", "where": {"device": "mobile"}},
-{"key": "plan_orders", "kind": "count", "event": "purchase", "where": {"plan": "1.50"}},
-{"key": "early_sales", "kind": "sales", "event": "purchase", "window": {"to_hours": 72}, "cap": 12000},
-{"key": "adjusted_sales", "kind": "sales", "event": "purchase", "baseline_days": 30},
-{"key": "capped_sales", "kind": "sales", "event": "purchase", "cap_quantile": 0.875},
-{"key": "ratings", "kind": "mean", "event": "rating", "baseline_days": 7, "skip_unsigned": true},
-{"key": "average_rating", "kind": "mean", "event": "rating", "per": "rating"},
-{"key": "member_rating", "kind": "mean", "event": "rating", "per": "rating", "where": {"member": true}, "cap_quantile": 0.75},
-{"key": "version_views", "kind": "count", "event": "view", "where": {"version": "2.10"}},
-{"key": "zip_visitors", "kind": "conversion", "event": "session", "where": {"zip": "10115"}},
-{"key": "zip_views_per_session", "kind": "count", "event": "view", "per": "session", "where": {"zip": 10115, "device": "mobile"},
-	"window": {"to_hours": 120}, "skip_unsigned": true},
-{"key": "returning", "kind": "retention", "event": "session", "window": {"from_hours": 24, "to_hours": 96}},
-{"key": "checkout", "kind": "funnel", "steps": ["session"], "event": "purchase", "where": {"device": "mobile"}},
-{"key": "quick_rating", "kind": "funnel", "steps": ["view", "rating"], "event": "view", "window": {"to_hours": 36}},
-{"key": "top_rating", "kind": "quantile", "event": "rating", "quantile": 0.875, "where": {"version": 2.1}, "skip_unsigned": true}
-]`
 
 // check is a report that the test compares with the model.
 type check struct {
@@ -105,9 +79,9 @@ func (m mismatch) String() string {
 }
 
 // isLocal reports whether the figure depends only on the group's own stories.
-func (m mismatch) isLocal() bool { return m.metric.CapQuantile == 0 && m.figure != adjustedFigure }
-
-const adjustedFigure = "the adjusted difference"
+func (m mismatch) isLocal() bool {
+	return m.metric.CapQuantile == 0 && !strings.Contains(m.figure, "adjust")
+}
 
 // comparison compares the results of one report.
 type comparison struct {
@@ -115,29 +89,52 @@ type comparison struct {
 	scope   shopmodel.Scope
 	metrics []shopmodel.Metric
 	found   []mismatch
+
+	isAdjusted bool // The run uses the automatic adjustment.
+	adjusted   map[string]int
 }
 
-func (f *fixture) compare(c check, groups []group, stories []assignedStory) []mismatch {
-	var units []shopmodel.Unit
-	for _, s := range stories {
-		units = append(units, s.Units(c.scope())...)
+// subject is an experiment, with the model's input. The first group is the control.
+type subject struct {
+	key         string
+	metricsJSON string
+	groups      []group
+	stories     []shopmodel.Story
+}
+
+// prepareComparison returns an empty comparison, and the units that the model counts.
+func (f *fixture) prepareComparison(c check, s subject) (*comparison, []shopmodel.Unit) {
+	e, err := f.node.Store.Experiment(f.t.Context(), s.key)
+	testkit.NoError(f.t, err)
+	if e.Run.Method.IsAdjusted == e.SkipVarianceReduction {
+		f.t.Errorf("the run of %s has the method %+v, but skip_variance_reduction is %t", s.key, e.Run.Method, e.SkipVarianceReduction)
 	}
-	cmp := comparison{groups: groups, scope: c.scope()}
-	for _, m := range convert[[]shopmodel.Metric](f.t, json.RawMessage(metricsJSON)) {
+	cmp := &comparison{groups: s.groups, scope: c.scope(), isAdjusted: e.Run.Method.IsAdjusted, adjusted: f.adjusted}
+	cmp.scope.HistorySince = e.Run.Method.HistorySince
+	var units []shopmodel.Unit
+	for _, story := range s.stories {
+		units = append(units, story.Units(cmp.scope)...)
+	}
+	for _, m := range convert[[]shopmodel.Metric](f.t, json.RawMessage(s.metricsJSON)) {
 		currencies := []string{""}
-		if m.IsMoney() {
+		if m.Rules = rules; m.IsMoney() {
 			currencies = []string{"EUR", "USD"}
 		}
 		for _, m.Currency = range currencies {
 			cmp.metrics = append(cmp.metrics, m.WithCapOf(units, cmp.scope))
 		}
 	}
+	return cmp, units
+}
+
+func (f *fixture) compare(c check, s subject) []mismatch {
+	cmp, units := f.prepareComparison(c, s)
 	engines := slices.Sorted(maps.Keys(f.reporters))
 	reports := make([]content.Report, len(engines))
 	var readers errgroup.Group
 	for i, engine := range engines {
 		readers.Go(func() (err error) {
-			reports[i], err = f.reporters[engine].ReportWith(f.t.Context(), experimentKey, c.settings)
+			reports[i], err = f.reporters[engine].ReportWith(f.t.Context(), s.key, c.settings)
 			return err
 		})
 	}
@@ -159,16 +156,25 @@ func (f *fixture) compare(c check, groups []group, stories []assignedStory) []mi
 	return cmp.found
 }
 
-func (c *comparison) compareSegments(where string, segments []content.Segment, property string, units []shopmodel.Unit) {
+func (c *comparison) compareSegments(where string, segments []content.Segment, by string, units []shopmodel.Unit) {
 	got, want := map[string][]content.Metric{}, map[string][]shopmodel.Unit{}
 	for _, s := range segments {
-		got[s.Segment], want[s.Segment] = s.Metrics, nil
+		name := s.Segment
+		if strings.Contains(by, ",") {
+			name = strings.Join(s.Values, ",")
+		}
+		got[name], want[name] = s.Metrics, nil
 	}
 	for _, u := range units {
-		want[u.Segment(property)] = append(want[u.Segment(property)], u)
+		var values []string
+		for dimension := range strings.SplitSeq(by, ",") {
+			values = append(values, u.Segment(dimension))
+		}
+		name := strings.Join(values, ",")
+		want[name] = append(want[name], u)
 	}
 	for _, value := range slices.Sorted(maps.Keys(want)) {
-		c.compareMetrics(fmt.Sprintf("%s, %s %q", where, property, value), got[value], c.metrics, want[value])
+		c.compareMetrics(fmt.Sprintf("%s, %s %q", where, by, value), got[value], c.metrics, want[value])
 	}
 }
 
@@ -180,12 +186,14 @@ func (c *comparison) compareDay(where string, days []content.Day, number int, un
 	}
 	var metrics []shopmodel.Metric
 	for _, m := range c.metrics {
-		if m.Window == nil && m.Kind != "funnel" && m.Kind != "quantile" {
+		if m.Window == nil && m.Kind != "funnel" && m.Quantile == 0 {
 			m.Window = &shopmodel.Window{FromHours: 24 * float64(number), ToHours: 24 * float64(number+1)}
 			metrics = append(metrics, m)
 		}
 	}
-	c.compareMetrics(fmt.Sprint(where, ", day ", number), got, metrics, units)
+	daily := comparison{groups: c.groups, scope: c.scope} // Daily results are never adjusted.
+	daily.compareMetrics(fmt.Sprint(where, ", day ", number), got, metrics, units)
+	c.found = append(c.found, daily.found...)
 }
 
 func (c *comparison) compareMetrics(where string, got []content.Metric, metrics []shopmodel.Metric, units []shopmodel.Unit) {
@@ -197,6 +205,32 @@ func (c *comparison) compareMetrics(where string, got []content.Metric, metrics 
 		for _, g := range c.groups {
 			c.compareResult(mismatch{group: g, where: where, metric: m}, results[g.treatment], want)
 		}
+		if m.BaselineDays == 0 {
+			c.compareEffects(where, m, results, units)
+		}
+	}
+}
+
+// compareEffects checks which comparisons have the automatic adjustment, and the results of the adjustment.
+func (c *comparison) compareEffects(where string, metric shopmodel.Metric, results map[string]content.Result, units []shopmodel.Unit) {
+	var effects map[string]shopmodel.Effect
+	if c.isAdjusted {
+		effects = metric.Adjust(units, c.scope, c.groups[0].treatment)
+	}
+	for _, g := range c.groups[1:] {
+		got := shopmodel.Effect{Difference: math.NaN(), Reduction: math.NaN()}
+		want, isAdjusted := effects[g.treatment]
+		if isAdjusted {
+			c.adjusted[metric.Key]++
+		} else {
+			want = got
+		}
+		if r := results[g.treatment].Comparison; r != nil && r.Adjusted != nil {
+			got = shopmodel.Effect{Difference: toFloat(r.Adjusted.Difference.Estimate), Reduction: toFloat(r.Adjusted.Reduction)}
+		}
+		m := mismatch{group: g, where: where, metric: metric}
+		c.expect(m, "the adjusted difference", got.Difference, want.Difference)
+		c.expect(m, "the adjustment's variance reduction", got.Reduction, want.Reduction)
 	}
 }
 
@@ -220,13 +254,7 @@ func findResults(metrics []content.Metric, m shopmodel.Metric) (byTreatment map[
 }
 
 func (c *comparison) compareResult(m mismatch, got content.Result, all map[string]shopmodel.Result) {
-	expect := func(name string, got, want float64) {
-		isEqual := math.Abs(got-want) <= 1e-8*max(1, math.Abs(want)) || math.IsNaN(got) && math.IsNaN(want)
-		if !isEqual {
-			m.figure, m.got, m.want = name, got, want
-			c.found = append(c.found, m)
-		}
-	}
+	expect := func(name string, got, want float64) { c.expect(m, name, got, want) }
 	want := all[m.group.treatment]
 	if expect("units", float64(got.Units), float64(want.Units)); want.Units == 0 {
 		return
@@ -239,8 +267,16 @@ func (c *comparison) compareResult(m mismatch, got content.Result, all map[strin
 	if !math.IsNaN(want.Variance) {
 		expect("the variance", toFloat(got.Variance), want.Variance)
 	}
-	if got.Comparison != nil && got.Comparison.Adjusted != nil {
-		expect(adjustedFigure, toFloat(got.Comparison.Adjusted.Difference.Estimate), want.Adjusted-all[c.groups[0].treatment].Adjusted)
+	if m.metric.BaselineDays > 0 && got.Comparison != nil && got.Comparison.Adjusted != nil {
+		expect("the adjusted difference", toFloat(got.Comparison.Adjusted.Difference.Estimate), want.Adjusted-all[c.groups[0].treatment].Adjusted)
+	}
+}
+
+func (c *comparison) expect(m mismatch, name string, got, want float64) {
+	isEqual := math.Abs(got-want) <= 1e-8*max(1, math.Abs(want)) || math.IsNaN(got) && math.IsNaN(want)
+	if !isEqual {
+		m.figure, m.got, m.want = name, got, want
+		c.found = append(c.found, m)
 	}
 }
 

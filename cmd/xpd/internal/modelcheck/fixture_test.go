@@ -36,12 +36,14 @@ type fixture struct {
 	dir       string
 	files     int            // the number of imported files
 	archive   [][]months.Row // the files of the event archive, oldest first
+
+	adjusted map[string]int // the number of adjusted comparisons that were compared with the model, by metric
 }
 
 func startFixture(t *testing.T) *fixture {
 	t.Helper()
 	cluster := pgtest.NewCluster(t, 1)
-	f := &fixture{t: t, dir: t.TempDir(), logger: slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelWarn}))}
+	f := &fixture{t: t, dir: t.TempDir(), adjusted: map[string]int{}, logger: slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelWarn}))}
 	f.clock.set(opening, time.Microsecond)
 	f.db = pgtest.DB{Pool: f.connect(cluster.DSN(0))}
 	f.node = apitest.Serve(t, f.db.Pool, func(o *api.Options) {
@@ -98,18 +100,24 @@ func (f *fixture) play(groups []group, checks []check) (found []mismatch) {
 			}
 		}
 	}
-	stories := assignStories(groups)
+	stories, checked := assignStories(groups), subject{key: experimentKey, metricsJSON: basicMetricsJSON, groups: groups}
+	if isThorough() {
+		checked.metricsJSON = allMetricsJSON
+	}
+	for _, s := range stories {
+		checked.stories = append(checked.stories, s.Story)
+	}
 	for round, messages := range rounds {
 		f.clock.set(endOfRound(round), time.Microsecond)
 		f.expose(stories, round)
 		f.deliver(messages)
 		f.changeIdentities(stories, round)
 		f.clock.set(endOfRound(round).Add(operatorDelay), 0)
-		f.operate(groups, round)
+		f.operate(checked, round)
 		f.clock.set(endOfRound(round).Add(2*operatorDelay), time.Microsecond)
 		for _, c := range checks {
 			if c.round == round {
-				found = append(found, f.compare(c, groups, stories)...)
+				found = append(found, f.compare(c, f.addMetrics(c, &checked))...)
 			}
 			if slices.ContainsFunc(found, mismatch.isLocal) {
 				return found
@@ -117,6 +125,17 @@ func (f *fixture) play(groups []group, checks []check) (found []mismatch) {
 		}
 	}
 	return found
+}
+
+// addMetrics gives the experiment all metrics before the last of the default checks, and returns the subject.
+func (f *fixture) addMetrics(c check, s *subject) subject {
+	if c.name == checks[len(checks)-1].name && s.metricsJSON != allMetricsJSON {
+		s.metricsJSON = allMetricsJSON
+		e := testkit.Must(f.client.Experiment(f.t.Context(), s.key))(f.t)
+		e.Metrics = convert[[]experiment.Metric](f.t, json.RawMessage(s.metricsJSON))
+		testkit.Must(f.client.ReviseExperiment(f.t.Context(), e.Definition, e.Version))(f.t)
+	}
+	return *s
 }
 
 // expose imports the assignments, because the test must choose each user's treatment.
@@ -158,12 +177,12 @@ func (f *fixture) changeIdentities(stories []assignedStory, round int) {
 }
 
 // operate does what the timeline gives the operator to do after a round.
-func (f *fixture) operate(groups []group, round int) {
+func (f *fixture) operate(s subject, round int) {
 	switch round {
 	case earlyArchiveRound, earlyArchiveRound + 1:
 		f.archiveBefore("2026-02")
 	case startRound:
-		f.startExperiment(groups)
+		f.startExperiment(s)
 	case stopRound:
 		_, err := f.client.StopExperiment(f.t.Context(), experimentKey, experiment.Outcome{}, 0)
 		testkit.NoError(f.t, err)
@@ -174,10 +193,10 @@ func (f *fixture) operate(groups []group, round int) {
 	}
 }
 
-func (f *fixture) startExperiment(groups []group) {
+func (f *fixture) startExperiment(s subject) {
 	ctx := f.t.Context()
-	d := client.Definition{Key: experimentKey, Layer: "shop", Slots: []experiment.SlotRange{}, Metrics: convert[[]experiment.Metric](f.t, json.RawMessage(metricsJSON))}
-	for i, g := range groups {
+	d := client.Definition{Key: experimentKey, Layer: "shop", Slots: []experiment.SlotRange{}, Metrics: convert[[]experiment.Metric](f.t, json.RawMessage(s.metricsJSON))}
+	for i, g := range s.groups {
 		d.Treatments = append(d.Treatments, experiment.Treatment{Key: g.treatment, Control: i == 0, Weight: 1})
 	}
 	d.Treatments = append(d.Treatments, experiment.Treatment{Key: spareTreatment, Weight: 1})

@@ -11,7 +11,7 @@ import (
 )
 
 var (
-	seedCount  = flag.Uint64("seeds", 60, "the number of seeds")
+	seedCount  = flag.Uint64("seeds", defaultSeeds, "the number of seeds")
 	firstSeed  = flag.Uint64("first", 0, "the first seed")
 	oneSeed    = flag.Int64("seed", -1, "replay only this seed")
 	onePath    = flag.String("path", "", "deliver the stories through this path only")
@@ -20,12 +20,16 @@ var (
 )
 
 const (
+	defaultSeeds   = 60
 	seedsPerBatch  = 500
 	maxGroups      = 31      // An experiment has at most 32 treatments.
 	spareTreatment = "spare" // for the users who see two treatments
 
 	maxListedFigures = 12
 )
+
+// isThorough reports whether the flags ask for more than the default run, which omits some combinations of metrics and reports to save time.
+func isThorough() bool { return *seedCount > defaultSeeds || *oneSeed >= 0 }
 
 // group is some seeds on one path. Each group is a treatment, so that one report has the results of all paths.
 type group struct {

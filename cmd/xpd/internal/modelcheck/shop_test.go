@@ -56,14 +56,14 @@ var orderTables = map[channel]string{viaTrigger: "orders", viaTimeCursor: "order
 
 const (
 	ordersQuery = `SELECT id, user_id, created_at, updated_at, revision, currency, properties ->> 'device' AS device, properties ->> 'plan' AS plan,
-		CASE status WHEN 'paid' THEN total ELSE 0 END AS total, CASE status WHEN 'paid' THEN discounts / 100.0 ELSE 0 END::numeric(9, 2) AS discounts FROM `
+		properties ->> 'price' AS price, CASE status WHEN 'paid' THEN total ELSE 0 END AS total, CASE status WHEN 'paid' THEN discounts / 100.0 ELSE 0 END::numeric(9, 2) AS discounts FROM `
 	toOrders = `{unit: user_id, occurred_at: created_at, order: id, items_total: total, discounts: discounts, amounts: major, currency_column: currency,
-  properties: [device, plan]}`
+  properties: [device, plan, price]}`
 
 	eventsQuery = `SELECT id, user_id, type, occurred_at, value, total, discounts, currency, p.* FROM events,
-		jsonb_to_record(properties) AS p (device text, version text, zip text, member boolean, plan text)`
+		jsonb_to_record(properties) AS p (device text, version text, zip text, member boolean, plan text, price text)`
 	toEvents = `{id: id, unit: user_id, type_column: type, occurred_at: occurred_at, value: value, items_total: total, discounts: discounts,
-  amounts: minor, currency_column: currency, properties: [device, version, zip, member, plan]}`
+  amounts: minor, currency_column: currency, properties: [device, version, zip, member, plan, price]}`
 )
 
 var queryFeeds = []struct {

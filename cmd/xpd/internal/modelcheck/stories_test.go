@@ -26,6 +26,7 @@ func pick[T any](r random, choices ...T) T { return choices[r.IntN(len(choices))
 type author struct {
 	random
 
+	prices    random // a separate stream, so that prices do not affect the rest of a seed's story
 	story     shopmodel.Story
 	customers []customer
 }
@@ -38,8 +39,12 @@ type customer struct {
 
 var endOfTime = endOfRound(lastRound).Add(day)
 
+func newAuthor(seed uint64) *author {
+	return &author{random: random{rand.New(rand.NewPCG(seed, 0))}, prices: random{rand.New(rand.NewPCG(seed, 1))}}
+}
+
 func newStory(seed uint64) shopmodel.Story {
-	a := &author{random: random{rand.New(rand.NewPCG(seed, 0))}}
+	a := newAuthor(seed)
 	for _, name := range []string{"ann", "ben", "cem"}[:2+a.IntN(2)] {
 		a.addCustomer(name)
 	}
@@ -124,6 +129,7 @@ var propertyValues = map[string][]any{
 	"zip":     {10115, "10115", "01067", 1067},
 	"member":  {true, "true", false},
 	"plan":    {"1.5", "1.50", 1.5},
+	"price":   {19.9, "19.90", 50, "50", "50.0", 120.25, "75", 8, 0, "-3.5", "n/a", "1e3", true},
 }
 
 // Breakdowns use properties that orders do not have, because the model does not cover the properties of orders in a breakdown.
@@ -139,6 +145,9 @@ func (a *author) properties(names []string) shopmodel.Properties {
 		if !a.oneIn(4) {
 			p[name] = pick(a.random, propertyValues[name]...)
 		}
+	}
+	if !a.prices.oneIn(4) {
+		p["price"] = pick(a.prices, propertyValues["price"]...)
 	}
 	return p
 }

@@ -1,0 +1,110 @@
+package shopmodel
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// Truth is a value of three-valued logic. A conjunction is the minimum of its operands, and a disjunction is the maximum.
+type Truth int
+
+// The results of a rule.
+const (
+	False Truth = iota - 1
+	Unknown
+	True
+)
+
+// Rule is the meaning of a filter's text. absent is the result of a presence test for a property that the event lacks.
+type Rule func(p Properties, absent Truth) Truth
+
+func truthOf(isTrue bool) Truth {
+	if isTrue {
+		return True
+	}
+	return False
+}
+
+// Is tests whether a property prints like one of the values.
+func Is(name string, values ...any) Rule {
+	return func(p Properties, _ Truth) Truth {
+		value, has := p[name]
+		if !has {
+			return Unknown
+		}
+		return truthOf(slices.ContainsFunc(values, func(v any) bool { return fmt.Sprint(v) == fmt.Sprint(value) }))
+	}
+}
+
+// Number tests a numeric property.
+func Number(name string, test func(float64) bool) Rule {
+	return func(p Properties, _ Truth) Truth {
+		number := p.parseNumber(name)
+		if number == nil {
+			return Unknown
+		}
+		return truthOf(test(*number))
+	}
+}
+
+// Has tests whether an event has a property.
+func Has(name string) Rule {
+	return func(p Properties, absent Truth) Truth {
+		if _, has := p[name]; has {
+			return True
+		}
+		return absent
+	}
+}
+
+// Not negates a rule.
+func Not(rule Rule) Rule {
+	return func(p Properties, absent Truth) Truth { return -rule(p, absent) }
+}
+
+// And is the conjunction of rules. Without rules, the result is true.
+func And(rules ...Rule) Rule {
+	return func(p Properties, absent Truth) Truth {
+		result := True
+		for _, rule := range rules {
+			result = min(result, rule(p, absent))
+		}
+		return result
+	}
+}
+
+// Or is the disjunction of two rules.
+func Or(a, b Rule) Rule {
+	return func(p Properties, absent Truth) Truth { return max(a(p, absent), b(p, absent)) }
+}
+
+// parseNumber returns the value of a property that prints as a plain decimal, and otherwise nil.
+func (p Properties) parseNumber(name string) *float64 {
+	text := fmt.Sprint(p[name])
+	for _, digits := range strings.SplitN(strings.TrimPrefix(text, "-"), ".", 2) {
+		if digits == "" || strings.Trim(digits, "0123456789") != "" {
+			return nil
+		}
+	}
+	number, _ := strconv.ParseFloat(text, 64)
+	return &number
+}
+
+// satisfies reports whether one of the metric's filters is true for an event. An empty filter selects all events.
+func (m Metric) satisfies(filter string, e Event) bool {
+	return filter == "" || m.Rules[filter](e.Properties, False) == True
+}
+
+// evaluateOwnFilters returns the conjunction of Where and Filter.
+func (m Metric) evaluateOwnFilters(e Event, absent Truth) Truth {
+	result := True
+	for name, value := range m.Where {
+		result = min(result, Is(name, value)(e.Properties, absent))
+	}
+	if m.Filter != "" {
+		result = min(result, m.Rules[m.Filter](e.Properties, absent))
+	}
+	return result
+}
