@@ -97,7 +97,7 @@ func metricVariants() []experiment.Metric {
 		{Key: "funnel", Kind: experiment.MetricFunnel, Event: "purchase", Steps: &experiment.Steps{"rounds", "rounds"}, Where: mobile, Window: &experiment.Window{ToHours: 1}},
 		{Key: "quantile", Kind: experiment.MetricQuantile, Event: "rounds", Quantile: 0.5},
 		{Key: "order_quantile", Kind: experiment.MetricOrderQuantile, Event: "purchase", Quantile: 0.5},
-		{Key: "property_with_filter", Kind: experiment.MetricMean, Event: "purchase", Property: "weight", Filter: `device != "mobile" || weight > 2`},
+		{Key: "property_with_filter", Kind: experiment.MetricMean, Event: "purchase", Property: "weight", Filter: `device != "mobile" || items_total > 2`},
 		{Key: "distinct", Kind: experiment.MetricDistinct, Event: "rounds", Property: "level"},
 	}
 }
@@ -238,6 +238,7 @@ func (s sqlStory) reportWithConcurrentExperiment() {
 	s.e.State, s.e.Run.StoppedAt = experiment.StateRunning, time.Time{}
 	testkit.Must(s.f.pool.Exec(s.t.Context(), `DELETE FROM frozen_result`))(s.t)
 	s.checkReportSQL("report_beside_another_with_aliases", report.Settings{})
+	testkit.Must(s.f.pool.Exec(s.t.Context(), `UPDATE assignment SET treatment = 0 WHERE run_id <> $1`, s.e.Run.ID))(s.t) // The file shows the treatment.
 	s.checkReportSQL("report_by_another_experiment", report.Settings{By: content.ExperimentPrefix + "banner"})
 	banner, err := s.f.Experiment(s.t.Context(), "banner")
 	testkit.NoError(s.t, err)

@@ -20,10 +20,10 @@ FROM (
           SELECT unit_key, treatment, currency, bool_or(acted) OVER past AS acted, sum(counted) OVER past AS counted, sum(value) OVER past AS value,
             sum(other) OVER past AS other, 0 AS before_exposure, 0 AS after_stop, 0 AS without_value,
             0 AS corrected, 0 AS cancelled, 0 AS without_order,
-            0 AS out_of_range, 0 AS volume, 0 AS unsigned, period AS begins, lead(period) OVER past AS ends
+            0 AS out_of_range, sum(volume) OVER past AS volume, 0 AS unsigned, period AS begins, lead(period) OVER past AS ends
           FROM (
             SELECT unit_key, treatment, currency, period, bool_or(acted) AS acted,
-              sum(events) FILTER (WHERE fate = 'counts') AS counted, coalesce(sum(value) FILTER (WHERE fate = 'counts'), 0) AS value, coalesce(sum(CASE WHEN acted THEN events END), 0)::numeric AS other
+              sum(events) FILTER (WHERE fate = 'counts') AS counted, coalesce(sum(value) FILTER (WHERE fate = 'counts'), 0) AS value, coalesce(sum(CASE WHEN acted THEN events END), 0)::numeric AS other, coalesce(sum(magnitude) FILTER (WHERE fate = 'counts'), 0) AS volume
             FROM (
               SELECT unit_key, treatment, currency::text AS currency, fate, fate = 'counts' AND stands AND NOT cancelled AS acted, cancelled,
                 width_bucket(greatest(exposed, placed_at), $2::timestamptz[]) AS period, unsigned, 1 AS events, (coalesce(discounts, 0)::numeric IS NOT NULL)::integer AS valued,

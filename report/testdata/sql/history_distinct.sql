@@ -16,10 +16,10 @@ FROM (
           SELECT unit_key, treatment, currency, bool_or(acted) OVER past AS acted, sum(counted) OVER past AS counted, sum(value) OVER past AS value,
             0 AS before_exposure, 0 AS after_stop, 0 AS without_value,
             0 AS corrected, 0 AS cancelled, 0 AS without_order,
-            0 AS out_of_range, 0 AS volume, 0 AS unsigned, period AS begins, lead(period) OVER past AS ends
+            0 AS out_of_range, sum(volume) OVER past AS volume, 0 AS unsigned, period AS begins, lead(period) OVER past AS ends
           FROM (
             SELECT unit_key, treatment, currency, period, bool_or(acted) AS acted,
-              sum(events) FILTER (WHERE fate = 'counts') AS counted, coalesce(sum(value) FILTER (WHERE fate = 'counts'), 0) AS value
+              sum(events) FILTER (WHERE fate = 'counts') AS counted, coalesce(sum(value) FILTER (WHERE fate = 'counts'), 0) AS value, coalesce(sum(magnitude) FILTER (WHERE fate = 'counts'), 0) AS volume
             FROM (
               SELECT unit_key, treatment, NULL::text AS currency, fate, fate = 'counts' AS acted, false AS cancelled, period, unsigned,
                 events, events AS valued, digits AS value, magnitude AS magnitude, scale

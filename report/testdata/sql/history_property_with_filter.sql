@@ -1,4 +1,4 @@
--- $3 = device, $4 = device, $5 = device, $6 = weight, $7 = weight, $8 = weight, $9 = -1m0s, $10 = -1m0s, $11 = 5m0s, $12 = -1m0s, $13 = 999.999ms, $14 = 1ms, $15 = 999.999ms, $16 = -1m0s, $17 = -2160h0m0s, $18 = -1m0s, $22 = -336h0m0s
+-- $3 = device, $4 = device, $5 = device, $6 = items_total, $7 = items_total, $8 = items_total, $9 = -1m0s, $10 = -1m0s, $11 = 5m0s, $12 = -1m0s, $13 = 999.999ms, $14 = 1ms, $15 = 999.999ms, $16 = -1m0s, $17 = -2160h0m0s, $18 = -1m0s, $22 = -336h0m0s
 SELECT treatment AS cell, width_bucket(greatest(exposed, exposed), $2::timestamptz[]) AS period, concat_ws(',', sum(z0), sum(z1), sum(z2), sum(z3), sum(z4), sum(z5), sum(z0 * z0), sum(z0 * z1), sum(z0 * z2), sum(z0 * z3), sum(z0 * z4), sum(z0 * z5), sum(z1 * z1), sum(z1 * z2), sum(z1 * z3), sum(z1 * z4), sum(z1 * z5), sum(z2 * z2), sum(z2 * z3), sum(z2 * z4), sum(z2 * z5), sum(z3 * z3), sum(z3 * z4), sum(z3 * z5), sum(z4 * z4), sum(z4 * z5), sum(z5 * z5)) AS moments
 FROM (SELECT unit_key, treatment, exposed, least(recent, 2000000000)::bigint AS z0, least(events, 1)::bigint AS z1, least(events, 2000000000)::bigint AS z2, floor(sqrt(least(events, 2000000000) * 10000))::bigint AS z3, least(greatest(amount, -2000000000), 2000000000)::bigint AS z4, floor(sqrt(greatest(least(greatest(amount, -2000000000), 2000000000), 0) * 100))::bigint AS z5 FROM (
     SELECT unit_key, treatment, exposed, count(*) FILTER (WHERE is_counted) AS events, least(greatest(sum(amount), -9e15), 9e15)::bigint AS amount,
@@ -14,9 +14,9 @@ FROM (SELECT unit_key, treatment, exposed, least(recent, 2000000000)::bigint AS 
         FROM (SELECT *
           FROM (SELECT *, first_value(told0) OVER (
                 PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late
-              ORDER BY ((sent_first OR NOT distrusted) AND NOT (superseded AND (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1))) IS NOT TRUE, tells0 IS NOT TRUE, superseded, abs((extract(epoch FROM least(greatest(occurred_at, '1000-01-01T00:00:00Z'::timestamptz), '9999-01-01T00:00:00Z'::timestamptz) - least(greatest(coalesce(placed_at, occurred_at), '1000-01-01T00:00:00Z'::timestamptz), '9999-01-01T00:00:00Z'::timestamptz)) * 1000000)::bigint), sequence_at, id) AS decided0, first_value(told1) OVER (
-                PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late
-              ORDER BY ((sent_first OR NOT distrusted) AND NOT (superseded AND (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1))) IS NOT TRUE, tells1 IS NOT TRUE, superseded, abs((extract(epoch FROM least(greatest(occurred_at, '1000-01-01T00:00:00Z'::timestamptz), '9999-01-01T00:00:00Z'::timestamptz) - least(greatest(coalesce(placed_at, occurred_at), '1000-01-01T00:00:00Z'::timestamptz), '9999-01-01T00:00:00Z'::timestamptz)) * 1000000)::bigint), sequence_at, id) AS decided1 FROM (
+              ORDER BY ((sent_first OR NOT distrusted) AND NOT (superseded AND (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1))) IS NOT TRUE, tells0 IS NOT TRUE, superseded, abs((extract(epoch FROM least(greatest(occurred_at, '1000-01-01T00:00:00Z'::timestamptz), '9999-01-01T00:00:00Z'::timestamptz) - least(greatest(coalesce(placed_at, occurred_at), '1000-01-01T00:00:00Z'::timestamptz), '9999-01-01T00:00:00Z'::timestamptz)) * 1000000)::bigint), sequence_at, id) AS decided0, coalesce(first_value(told1) OVER (
+                  PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late
+                ORDER BY ((sent_first OR NOT distrusted) AND NOT (superseded AND (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1))) IS NOT TRUE, tells1 IS NOT TRUE, superseded, abs((extract(epoch FROM least(greatest(occurred_at, '1000-01-01T00:00:00Z'::timestamptz), '9999-01-01T00:00:00Z'::timestamptz) - least(greatest(coalesce(placed_at, occurred_at), '1000-01-01T00:00:00Z'::timestamptz), '9999-01-01T00:00:00Z'::timestamptz)) * 1000000)::bigint), sequence_at, id), max(CASE WHEN stands THEN field1 END) OVER (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)) AS decided1 FROM (
               SELECT *, items_total < 0 AND NOT overruled AND bool_or(stands AND items_total = 0) OVER whole IS NOT TRUE AS comes_off,
                 bool_or(stands AND (items_total = 0 AND (purchases > 1 OR (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OR refunds + items_total <= greatest(0, refunded_discounts + coalesce(discounts, 0)) AND refunds < 0)) OVER whole IS TRUE AS is_void
               FROM (
@@ -51,7 +51,7 @@ FROM (SELECT unit_key, treatment, exposed, least(recent, 2000000000)::bigint AS 
                             SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, coalesce(e.valid_from, e.occurred_at) > exposed + $10::interval AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.id, coalesce(e.created_at, e.received_at) AS sequence_at, e.created_at IS NULL AS is_unstamped, e.valid_from,
                               e.items_total, e.discounts, e.currency, e.order_id, e.sender, e.value, e.value::text::numeric AS digits, 0 AS scale, e.properties ->> $3::text IS NOT NULL AS tells0, (CASE WHEN e.properties ->> $4::text IS NOT NULL THEN (CASE jsonb_typeof(e.properties -> $5::text) WHEN 'number' THEN trim_scale((e.properties -> $5::text)::numeric)::text
                                   ELSE e.properties ->> $5::text END) COLLATE "C" END) AS told0, e.properties ->> $6::text IS NOT NULL AS tells1, (CASE WHEN e.properties ->> $7::text IS NOT NULL THEN (CASE jsonb_typeof(e.properties -> $8::text) WHEN 'number' THEN trim_scale((e.properties -> $8::text)::numeric)::text
-                                  ELSE e.properties ->> $8::text END) COLLATE "C" END) AS told1
+                                  ELSE e.properties ->> $8::text END) COLLATE "C" END) AS told1, e.items_total::text AS field1
                             FROM event e JOIN (
                               SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
                                 greatest(a.exposed_at, a.assigned_at) AS exposed
@@ -73,93 +73,169 @@ FROM (SELECT unit_key, treatment, exposed, least(recent, 2000000000)::bigint AS 
 WHERE true
 GROUP BY 1, 2;
 
--- $3 = device, $4 = device, $5 = device, $6 = weight, $7 = weight, $8 = weight, $9 = 5m0s, $10 = 999.999ms, $11 = -1m0s
+-- $3 = device, $4 = device, $5 = device, $6 = items_total, $7 = items_total, $8 = items_total, $9 = weight, $10 = weight, $11 = weight, $12 = 5m0s, $13 = 999.999ms, $14 = -1m0s, $20 = device, $21 = device, $22 = device, $23 = items_total, $24 = items_total, $25 = items_total, $26 = -1m0s, $27 = -1m0s, $28 = 5m0s, $29 = -1m0s, $30 = 999.999ms, $31 = 1ms, $32 = 999.999ms, $33 = -1m0s, $34 = -2160h0m0s, $35 = -1m0s, $39 = -336h0m0s
 SELECT period, sign, treatment AS cell, currency, coalesce(sum(counted), 0)::bigint AS counted, count(*) FILTER (WHERE acted) AS converted,
   coalesce(sum(amount), 0)::text AS sum, coalesce(sum(amount * amount), 0)::text AS squares, count(*) FILTER (WHERE is_capped) AS capped,
   coalesce(sum(volume), 0)::text AS exact_volume, coalesce(sum(unsigned), 0)::text AS exact_unsigned,
   coalesce(sum(before_exposure), 0)::bigint AS before_exposure, coalesce(sum(after_stop), 0)::bigint AS after_stop, coalesce(sum(without_value), 0)::bigint AS without_value,
   coalesce(sum(corrected), 0)::bigint AS corrected, coalesce(sum(cancelled), 0)::bigint AS cancelled, coalesce(sum(without_order), 0)::bigint AS without_order,
-  coalesce(sum(out_of_range), 0)::bigint AS out_of_range
+  coalesce(sum(out_of_range), 0)::bigint AS out_of_range,
+  concat_ws(',', coalesce(sum(amount * z0), 0)::text, coalesce(sum(amount * z1), 0)::text, coalesce(sum(amount * z2), 0)::text, coalesce(sum(amount * z3), 0)::text, coalesce(sum(amount * z4), 0)::text, coalesce(sum(amount * z5), 0)::text) AS with_value
 FROM (
   SELECT *, CASE WHEN is_capped THEN 1 ELSE value END AS amount
   FROM (SELECT *, false AS is_capped FROM (
-      SELECT *, CASE sign WHEN 1 THEN begins ELSE ends END AS period
+      SELECT unit.*, z0, z1, z2, z3, z4, z5
       FROM (
-        SELECT unit_key, treatment, currency, bool_or(acted) OVER past AS acted, sum(counted) OVER past AS counted, sum(value) OVER past AS value,
-          0 AS before_exposure, 0 AS after_stop, 0 AS without_value,
-          0 AS corrected, 0 AS cancelled, 0 AS without_order,
-          0 AS out_of_range, 0 AS volume, 0 AS unsigned, period AS begins, lead(period) OVER past AS ends
+        SELECT *, CASE sign WHEN 1 THEN begins ELSE ends END AS period
         FROM (
-          SELECT unit_key, treatment, currency, period, bool_or(acted) AS acted,
-            sum(events) FILTER (WHERE fate = 'counts') AS counted, coalesce(sum(value) FILTER (WHERE fate = 'counts'), 0) AS value
+          SELECT unit_key, treatment, currency, bool_or(acted) OVER past AS acted, sum(counted) OVER past AS counted, sum(value) OVER past AS value,
+            0 AS before_exposure, 0 AS after_stop, 0 AS without_value,
+            0 AS corrected, 0 AS cancelled, 0 AS without_order,
+            0 AS out_of_range, sum(volume) OVER past AS volume, 0 AS unsigned, period AS begins, lead(period) OVER past AS ends
           FROM (
-            SELECT unit_key, treatment, NULL::text AS currency, fate, fate = 'counts' AND stands AND NOT cancelled AS acted, cancelled,
-              width_bucket(greatest(exposed, placed_at), $2::timestamptz[]) AS period, unsigned, 1 AS events, (digits IS NOT NULL)::integer AS valued,
-              CASE WHEN is_void THEN 0 ELSE digits END AS value, abs(CASE WHEN is_void THEN 0 ELSE digits END) AS magnitude, scale
+            SELECT unit_key, treatment, currency, period, bool_or(acted) AS acted,
+              sum(events) FILTER (WHERE fate = 'counts') AS counted, coalesce(sum(value) FILTER (WHERE fate = 'counts'), 0) AS value, coalesce(sum(magnitude) FILTER (WHERE fate = 'counts'), 0) AS volume
             FROM (
-              SELECT *, CASE WHEN is_late OR false THEN 'after' WHEN out_of_range THEN 'out of range'
-                WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < exposed + $11::interval THEN 'before'
+              SELECT unit_key, treatment, NULL::text AS currency, fate, fate = 'counts' AND stands AND NOT cancelled AS acted, cancelled,
+                width_bucket(greatest(exposed, placed_at), $2::timestamptz[]) AS period, unsigned, 1 AS events, (digits IS NOT NULL)::integer AS valued,
+                CASE WHEN is_void THEN 0 ELSE digits END AS value, abs(CASE WHEN is_void THEN 0 ELSE digits END) AS magnitude, scale
+              FROM (
+                SELECT *, CASE WHEN is_late OR false THEN 'after' WHEN out_of_range THEN 'out of range'
+                  WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < exposed + $14::interval THEN 'before'
+                  WHEN overruled OR NOT (stands OR comes_off) THEN 'corrected' ELSE 'counts' END AS fate,
+                  stands AND is_void AS cancelled
+                FROM (
+                  SELECT *, number::float8 AS value, number::numeric AS digits, 0 AS scale
+                  FROM (SELECT *, CASE WHEN property ~ $19::text THEN substring(property, $18::text) END AS number FROM (SELECT *, decided2 AS property
+                      FROM (SELECT *, first_value(told0) OVER (
+                            PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late
+                          ORDER BY ((sent_first OR NOT distrusted) AND NOT (superseded AND (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1))) IS NOT TRUE, tells0 IS NOT TRUE, superseded, abs((extract(epoch FROM least(greatest(occurred_at, '1000-01-01T00:00:00Z'::timestamptz), '9999-01-01T00:00:00Z'::timestamptz) - least(greatest(coalesce(placed_at, occurred_at), '1000-01-01T00:00:00Z'::timestamptz), '9999-01-01T00:00:00Z'::timestamptz)) * 1000000)::bigint), sequence_at, id) AS decided0, coalesce(first_value(told1) OVER (
+                              PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late
+                            ORDER BY ((sent_first OR NOT distrusted) AND NOT (superseded AND (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1))) IS NOT TRUE, tells1 IS NOT TRUE, superseded, abs((extract(epoch FROM least(greatest(occurred_at, '1000-01-01T00:00:00Z'::timestamptz), '9999-01-01T00:00:00Z'::timestamptz) - least(greatest(coalesce(placed_at, occurred_at), '1000-01-01T00:00:00Z'::timestamptz), '9999-01-01T00:00:00Z'::timestamptz)) * 1000000)::bigint), sequence_at, id), max(CASE WHEN stands THEN field1 END) OVER (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)) AS decided1, first_value(told2) OVER (
+                            PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late
+                          ORDER BY ((sent_first OR NOT distrusted) AND NOT (superseded AND (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1))) IS NOT TRUE, tells2 IS NOT TRUE, superseded, abs((extract(epoch FROM least(greatest(occurred_at, '1000-01-01T00:00:00Z'::timestamptz), '9999-01-01T00:00:00Z'::timestamptz) - least(greatest(coalesce(placed_at, occurred_at), '1000-01-01T00:00:00Z'::timestamptz), '9999-01-01T00:00:00Z'::timestamptz)) * 1000000)::bigint), sequence_at, id) AS decided2 FROM (
+                          SELECT *, items_total < 0 AND NOT overruled AND bool_or(stands AND items_total = 0) OVER whole IS NOT TRUE AS comes_off,
+                            bool_or(stands AND (items_total = 0 AND (purchases > 1 OR (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OR refunds + items_total <= greatest(0, refunded_discounts + coalesce(discounts, 0)) AND refunds < 0)) OVER whole IS TRUE AS is_void
+                          FROM (
+                            SELECT *, CASE WHEN first_at <= earliest + $12::interval THEN first_at
+                              ELSE coalesce(earliest, CASE WHEN order_id IS NULL THEN occurred_at END) END AS placed_at,
+                              items_total >= 0 AND 1 = row_number() OVER (
+                                PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late
+                              ORDER BY overruled, items_total >= 0 DESC, items_total = 0 AND (occurred_at = latest OR sequence_at = last_sent) DESC,
+                                occurred_at >= latest - $12::interval DESC, sequence_at DESC, occurred_at DESC, id) AS stands
+                            FROM (
+                              SELECT *, count(*) FILTER (WHERE came_first OR NOT overruled) OVER whole AS purchases,
+                                sum(items_total) FILTER (WHERE items_total < 0 AND NOT overruled) OVER same_currency AS refunds,
+                                sum(coalesce(discounts, 0)) FILTER (WHERE items_total < 0 AND NOT overruled) OVER same_currency AS refunded_discounts,
+                                min(occurred_at) FILTER (WHERE items_total >= 0 AND came_first) OVER whole AS first_at,
+                                min(occurred_at) FILTER (WHERE items_total >= 0 AND (came_first OR NOT overruled)) OVER whole AS earliest,
+                                max(occurred_at) FILTER (WHERE items_total >= 0 AND NOT overruled) OVER whole AS latest,
+                                max(sequence_at) FILTER (WHERE items_total >= 0 AND NOT overruled) OVER whole AS last_sent
+                              FROM (
+                                SELECT *, distrusted OR superseded AS overruled
+                                FROM (
+                                  SELECT *, (sender > min(coalesce(sender, 1)) FILTER (WHERE items_total >= 0) OVER whole) IS TRUE AS distrusted,
+                                    (items_total >= 0 AND sequence_at < max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole
+                                      OR items_total > 0 AND occurred_at + $13::interval < max(valid_from) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole AND is_unstamped AND valid_from IS NULL AND substr(id::text, 15, 1) <> '5') IS TRUE AS superseded,
+                                    sequence_at = min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole AS sent_first,
+                                    sequence_at = coalesce(max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole,
+                                      min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole) AS came_first
+                                  FROM (SELECT *, late AS is_late FROM (SELECT *, false AS out_of_range FROM (
+                                        SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.id, coalesce(e.created_at, e.received_at) AS sequence_at, e.created_at IS NULL AS is_unstamped, e.valid_from,
+                                          e.items_total, e.discounts, e.currency, e.order_id, e.sender, e.properties ->> $3::text IS NOT NULL AS tells0, (CASE WHEN e.properties ->> $4::text IS NOT NULL THEN (CASE jsonb_typeof(e.properties -> $5::text) WHEN 'number' THEN trim_scale((e.properties -> $5::text)::numeric)::text
+                                              ELSE e.properties ->> $5::text END) COLLATE "C" END) AS told0, e.properties ->> $6::text IS NOT NULL AS tells1, (CASE WHEN e.properties ->> $7::text IS NOT NULL THEN (CASE jsonb_typeof(e.properties -> $8::text) WHEN 'number' THEN trim_scale((e.properties -> $8::text)::numeric)::text
+                                              ELSE e.properties ->> $8::text END) COLLATE "C" END) AS told1, e.items_total::text AS field1, e.properties ->> $9::text IS NOT NULL AS tells2, (CASE WHEN e.properties ->> $10::text IS NOT NULL THEN (CASE jsonb_typeof(e.properties -> $11::text) WHEN 'number' THEN trim_scale((e.properties -> $11::text)::numeric)::text
+                                              ELSE e.properties ->> $11::text END) COLLATE "C" END) AS told2
+                                        FROM event e JOIN (
+                                          SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
+                                            greatest(a.exposed_at, a.assigned_at) AS exposed
+                                          FROM (SELECT *, unit_key AS id FROM (
+                                              SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
+                                              FROM assignment a
+                                              LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
+                                              WHERE a.run_id = $1) s) a
+                                          WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
+                                        WHERE e.type = 'purchase') e) dated) sent
+                                  WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)
+                                ) marked) seen
+                              WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late), same_currency AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late, currency)
+                            ) timed) ranked
+                          WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)) told) told
+                      WHERE true AND (false OR (NOT (decided0 = ANY ($15::text[]))) OR (CASE WHEN decided1 ~ $16::text THEN left(decided1, 60)::float8 END > $17::float8)) AND items_total >= 0) described) numbered) purchase) a WHERE true) act
+            WHERE fate IN ('counts', 'other', 'pair')
+            GROUP BY unit_key, treatment, currency, period
+          ) did
+          WINDOW past AS (PARTITION BY unit_key, treatment, currency ORDER BY period)) did, (VALUES (1), (-1)) change (sign)
+        WHERE (sign = 1 OR ends IS NOT NULL) AND begins IS DISTINCT FROM ends) unit FULL JOIN (SELECT unit_key, treatment, exposed, least(recent, 2000000000)::bigint AS z0, least(events, 1)::bigint AS z1, least(events, 2000000000)::bigint AS z2, floor(sqrt(least(events, 2000000000) * 10000))::bigint AS z3, least(greatest(amount, -2000000000), 2000000000)::bigint AS z4, floor(sqrt(greatest(least(greatest(amount, -2000000000), 2000000000), 0) * 100))::bigint AS z5 FROM (
+          SELECT unit_key, treatment, exposed, count(*) FILTER (WHERE is_counted) AS events, least(greatest(sum(amount), -9e15), 9e15)::bigint AS amount,
+            count(*) FILTER (WHERE is_counted AND occurred_at >= exposed + $39::interval) AS recent
+          FROM (
+            SELECT unit_key, treatment, exposed, placed_at AS occurred_at, stands AND NOT cancelled AS is_counted,
+              CASE WHEN is_void THEN 0 ELSE items_total - coalesce(discounts, 0) END AS amount
+            FROM (
+              SELECT *, CASE WHEN is_late OR placed_at > exposed + $33::interval THEN 'after' WHEN out_of_range THEN 'out of range'
+                WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < exposed + $34::interval THEN 'outside' WHEN placed_at >= exposed + $35::interval THEN 'outside'
                 WHEN overruled OR NOT (stands OR comes_off) THEN 'corrected' ELSE 'counts' END AS fate,
                 stands AND is_void AS cancelled
-              FROM (
-                SELECT *, number::float8 AS value, number::numeric AS digits, 0 AS scale
-                FROM (SELECT *, CASE WHEN property ~ $16::text THEN substring(property, $15::text) END AS number FROM (SELECT *, decided1 AS property
-                    FROM (SELECT *, first_value(told0) OVER (
+              FROM (SELECT *
+                FROM (SELECT *, first_value(told0) OVER (
+                      PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late
+                    ORDER BY ((sent_first OR NOT distrusted) AND NOT (superseded AND (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1))) IS NOT TRUE, tells0 IS NOT TRUE, superseded, abs((extract(epoch FROM least(greatest(occurred_at, '1000-01-01T00:00:00Z'::timestamptz), '9999-01-01T00:00:00Z'::timestamptz) - least(greatest(coalesce(placed_at, occurred_at), '1000-01-01T00:00:00Z'::timestamptz), '9999-01-01T00:00:00Z'::timestamptz)) * 1000000)::bigint), sequence_at, id) AS decided0, coalesce(first_value(told1) OVER (
+                        PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late
+                      ORDER BY ((sent_first OR NOT distrusted) AND NOT (superseded AND (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1))) IS NOT TRUE, tells1 IS NOT TRUE, superseded, abs((extract(epoch FROM least(greatest(occurred_at, '1000-01-01T00:00:00Z'::timestamptz), '9999-01-01T00:00:00Z'::timestamptz) - least(greatest(coalesce(placed_at, occurred_at), '1000-01-01T00:00:00Z'::timestamptz), '9999-01-01T00:00:00Z'::timestamptz)) * 1000000)::bigint), sequence_at, id), max(CASE WHEN stands THEN field1 END) OVER (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)) AS decided1 FROM (
+                    SELECT *, items_total < 0 AND NOT overruled AND bool_or(stands AND items_total = 0) OVER whole IS NOT TRUE AS comes_off,
+                      bool_or(stands AND (items_total = 0 AND (purchases > 1 OR (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OR refunds + items_total <= greatest(0, refunded_discounts + coalesce(discounts, 0)) AND refunds < 0)) OVER whole IS TRUE AS is_void
+                    FROM (
+                      SELECT *, CASE WHEN first_at <= earliest + $28::interval THEN first_at
+                        ELSE coalesce(earliest, CASE WHEN order_id IS NULL THEN occurred_at END) END AS placed_at,
+                        items_total >= 0 AND 1 = row_number() OVER (
                           PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late
-                        ORDER BY ((sent_first OR NOT distrusted) AND NOT (superseded AND (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1))) IS NOT TRUE, tells0 IS NOT TRUE, superseded, abs((extract(epoch FROM least(greatest(occurred_at, '1000-01-01T00:00:00Z'::timestamptz), '9999-01-01T00:00:00Z'::timestamptz) - least(greatest(coalesce(placed_at, occurred_at), '1000-01-01T00:00:00Z'::timestamptz), '9999-01-01T00:00:00Z'::timestamptz)) * 1000000)::bigint), sequence_at, id) AS decided0, first_value(told1) OVER (
-                          PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late
-                        ORDER BY ((sent_first OR NOT distrusted) AND NOT (superseded AND (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1))) IS NOT TRUE, tells1 IS NOT TRUE, superseded, abs((extract(epoch FROM least(greatest(occurred_at, '1000-01-01T00:00:00Z'::timestamptz), '9999-01-01T00:00:00Z'::timestamptz) - least(greatest(coalesce(placed_at, occurred_at), '1000-01-01T00:00:00Z'::timestamptz), '9999-01-01T00:00:00Z'::timestamptz)) * 1000000)::bigint), sequence_at, id) AS decided1 FROM (
-                        SELECT *, items_total < 0 AND NOT overruled AND bool_or(stands AND items_total = 0) OVER whole IS NOT TRUE AS comes_off,
-                          bool_or(stands AND (items_total = 0 AND (purchases > 1 OR (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OR refunds + items_total <= greatest(0, refunded_discounts + coalesce(discounts, 0)) AND refunds < 0)) OVER whole IS TRUE AS is_void
+                        ORDER BY overruled, items_total >= 0 DESC, items_total = 0 AND (occurred_at = latest OR sequence_at = last_sent) DESC,
+                          occurred_at >= latest - $28::interval DESC, sequence_at DESC, occurred_at DESC, id) AS stands
+                      FROM (
+                        SELECT *, count(*) FILTER (WHERE came_first OR NOT overruled) OVER whole AS purchases,
+                          sum(items_total) FILTER (WHERE items_total < 0 AND NOT overruled) OVER same_currency AS refunds,
+                          sum(coalesce(discounts, 0)) FILTER (WHERE items_total < 0 AND NOT overruled) OVER same_currency AS refunded_discounts,
+                          min(occurred_at) FILTER (WHERE items_total >= 0 AND came_first) OVER whole AS first_at,
+                          min(occurred_at) FILTER (WHERE items_total >= 0 AND (came_first OR NOT overruled)) OVER whole AS earliest,
+                          max(occurred_at) FILTER (WHERE items_total >= 0 AND NOT overruled) OVER whole AS latest,
+                          max(sequence_at) FILTER (WHERE items_total >= 0 AND NOT overruled) OVER whole AS last_sent
                         FROM (
-                          SELECT *, CASE WHEN first_at <= earliest + $9::interval THEN first_at
-                            ELSE coalesce(earliest, CASE WHEN order_id IS NULL THEN occurred_at END) END AS placed_at,
-                            items_total >= 0 AND 1 = row_number() OVER (
-                              PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late
-                            ORDER BY overruled, items_total >= 0 DESC, items_total = 0 AND (occurred_at = latest OR sequence_at = last_sent) DESC,
-                              occurred_at >= latest - $9::interval DESC, sequence_at DESC, occurred_at DESC, id) AS stands
+                          SELECT *, distrusted OR superseded AS overruled
                           FROM (
-                            SELECT *, count(*) FILTER (WHERE came_first OR NOT overruled) OVER whole AS purchases,
-                              sum(items_total) FILTER (WHERE items_total < 0 AND NOT overruled) OVER same_currency AS refunds,
-                              sum(coalesce(discounts, 0)) FILTER (WHERE items_total < 0 AND NOT overruled) OVER same_currency AS refunded_discounts,
-                              min(occurred_at) FILTER (WHERE items_total >= 0 AND came_first) OVER whole AS first_at,
-                              min(occurred_at) FILTER (WHERE items_total >= 0 AND (came_first OR NOT overruled)) OVER whole AS earliest,
-                              max(occurred_at) FILTER (WHERE items_total >= 0 AND NOT overruled) OVER whole AS latest,
-                              max(sequence_at) FILTER (WHERE items_total >= 0 AND NOT overruled) OVER whole AS last_sent
+                            SELECT *, (sender > min(coalesce(sender, 1)) FILTER (WHERE items_total >= 0) OVER whole) IS TRUE AS distrusted,
+                              (items_total >= 0 AND sequence_at < max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole
+                                OR items_total > 0 AND occurred_at + $32::interval < max(valid_from) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole AND is_unstamped AND valid_from IS NULL AND substr(id::text, 15, 1) <> '5') IS TRUE AS superseded,
+                              sequence_at = min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole AS sent_first,
+                              sequence_at = coalesce(max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole,
+                                min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole) AS came_first
                             FROM (
-                              SELECT *, distrusted OR superseded AS overruled
-                              FROM (
-                                SELECT *, (sender > min(coalesce(sender, 1)) FILTER (WHERE items_total >= 0) OVER whole) IS TRUE AS distrusted,
-                                  (items_total >= 0 AND sequence_at < max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole
-                                    OR items_total > 0 AND occurred_at + $10::interval < max(valid_from) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole AND is_unstamped AND valid_from IS NULL AND substr(id::text, 15, 1) <> '5') IS TRUE AS superseded,
-                                  sequence_at = min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole AS sent_first,
-                                  sequence_at = coalesce(max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole,
-                                    min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole) AS came_first
-                                FROM (SELECT *, late AS is_late FROM (SELECT *, false AS out_of_range FROM (
-                                      SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.id, coalesce(e.created_at, e.received_at) AS sequence_at, e.created_at IS NULL AS is_unstamped, e.valid_from,
-                                        e.items_total, e.discounts, e.currency, e.order_id, e.sender, e.properties ->> $3::text IS NOT NULL AS tells0, (CASE WHEN e.properties ->> $4::text IS NOT NULL THEN (CASE jsonb_typeof(e.properties -> $5::text) WHEN 'number' THEN trim_scale((e.properties -> $5::text)::numeric)::text
-                                            ELSE e.properties ->> $5::text END) COLLATE "C" END) AS told0, e.properties ->> $6::text IS NOT NULL AS tells1, (CASE WHEN e.properties ->> $7::text IS NOT NULL THEN (CASE jsonb_typeof(e.properties -> $8::text) WHEN 'number' THEN trim_scale((e.properties -> $8::text)::numeric)::text
-                                            ELSE e.properties ->> $8::text END) COLLATE "C" END) AS told1
-                                      FROM event e JOIN (
-                                        SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
-                                          greatest(a.exposed_at, a.assigned_at) AS exposed
-                                        FROM (SELECT *, unit_key AS id FROM (
-                                            SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
-                                            FROM assignment a
-                                            LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
-                                            WHERE a.run_id = $1) s) a
-                                        WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
-                                      WHERE e.type = 'purchase') e) dated) sent
-                                WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)
-                              ) marked) seen
-                            WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late), same_currency AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late, currency)
-                          ) timed) ranked
-                        WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)) told) told
-                    WHERE true AND (false OR (NOT (decided0 = ANY ($12::text[]))) OR (CASE WHEN decided1 ~ $13::text THEN left(decided1, 60)::float8 END > $14::float8)) AND items_total >= 0) described) numbered) purchase) a WHERE true) act
-          WHERE fate IN ('counts', 'other', 'pair')
-          GROUP BY unit_key, treatment, currency, period
-        ) did
-        WINDOW past AS (PARTITION BY unit_key, treatment, currency ORDER BY period)) did, (VALUES (1), (-1)) change (sign)
-      WHERE (sign = 1 OR ends IS NOT NULL) AND begins IS DISTINCT FROM ends) unit) unit
+                              SELECT *, (late OR sequence_at > exposed + $29::interval AND items_total >= 0 AND valid_from IS NULL
+                                  AND sequence_at > min(sequence_at) FILTER (WHERE (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER (alike ORDER BY occurred_at RANGE BETWEEN $30::interval PRECEDING AND $30::interval FOLLOWING)
+                                  AND sequence_at > min(sequence_at) FILTER (WHERE (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER alike + $31::interval) IS TRUE AS is_late
+                              FROM (SELECT *, (greatest(items_total, discounts, 0) > 100000000000000 OR least(items_total, discounts, 0) < -100000000000000) AS out_of_range FROM (
+                                  SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, coalesce(e.valid_from, e.occurred_at) > exposed + $27::interval AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.id, coalesce(e.created_at, e.received_at) AS sequence_at, e.created_at IS NULL AS is_unstamped, e.valid_from,
+                                    e.items_total, e.discounts, e.currency, e.order_id, e.sender, e.value, e.value::text::numeric AS digits, 0 AS scale, e.properties ->> $20::text IS NOT NULL AS tells0, (CASE WHEN e.properties ->> $21::text IS NOT NULL THEN (CASE jsonb_typeof(e.properties -> $22::text) WHEN 'number' THEN trim_scale((e.properties -> $22::text)::numeric)::text
+                                        ELSE e.properties ->> $22::text END) COLLATE "C" END) AS told0, e.properties ->> $23::text IS NOT NULL AS tells1, (CASE WHEN e.properties ->> $24::text IS NOT NULL THEN (CASE jsonb_typeof(e.properties -> $25::text) WHEN 'number' THEN trim_scale((e.properties -> $25::text)::numeric)::text
+                                        ELSE e.properties ->> $25::text END) COLLATE "C" END) AS told1, e.items_total::text AS field1
+                                  FROM event e JOIN (
+                                    SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
+                                      greatest(a.exposed_at, a.assigned_at) AS exposed
+                                    FROM (SELECT *, unit_key AS id FROM (
+                                        SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
+                                        FROM assignment a
+                                        LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
+                                        WHERE a.run_id = $1) s) a
+                                    WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
+                                  WHERE (e.type = 'purchase' OR e.type = '(moved purchase)' AND (e.valid_until > exposed + $26::interval))) e) dated
+                              WINDOW alike AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, items_total >= 0, coalesce(sender, 1))) sent
+                            WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)
+                          ) marked) seen
+                        WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late), same_currency AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late, currency)
+                      ) timed) ranked
+                    WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)) told) told
+                WHERE true AND (false OR (NOT (decided0 = ANY ($36::text[]))) OR (CASE WHEN decided1 ~ $37::text THEN left(decided1, 60)::float8 END > $38::float8))) purchase) judged WHERE fate = 'counts') earlier
+          GROUP BY unit_key, treatment, exposed) totals) history ON history.unit_key = unit.unit_key
+      WHERE coalesce(unit.treatment, -1) >= 0) unit) unit
 ) unit
 GROUP BY period, sign, treatment, currency, is_capped;

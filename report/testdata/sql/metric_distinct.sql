@@ -77,7 +77,7 @@ GROUP BY period, treatment, currency, is_capped;
 -- $2 = level, $3 = level, $4 = rounds, $5 = -336h0m0s, $6 = -1m0s
 SELECT count(*) AS events, count(*) FILTER (WHERE ((CASE WHEN e.properties ->> $2::text IS NOT NULL THEN (CASE jsonb_typeof(e.properties -> $3::text) WHEN 'number' THEN trim_scale((e.properties -> $3::text)::numeric)::text
           ELSE e.properties ->> $3::text END) COLLATE "C" END) IS NOT NULL)) AS matching FROM (
-  SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.properties
+  SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.properties, e.value, e.items_total, e.discounts, e.currency
   FROM event e JOIN (
     SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
       greatest(a.exposed_at, a.assigned_at) AS exposed
@@ -89,10 +89,10 @@ SELECT count(*) AS events, count(*) FILTER (WHERE ((CASE WHEN e.properties ->> $
     WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
   WHERE e.type = $4::text AND e.occurred_at >= a.exposed + $5::interval) e WHERE NOT late AND occurred_at >= exposed + $6::interval;
 
--- $2 = level, $3 = rounds, $4 = -336h0m0s, $5 = -1m0s, $6 = level
-SELECT text FROM (SELECT (CASE jsonb_typeof(e.properties -> $2::text) WHEN 'number' THEN trim_scale((e.properties -> $2::text)::numeric)::text
-      ELSE e.properties ->> $2::text END) COLLATE "C" AS text FROM (
-    SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.properties
+-- $2 = level, $3 = level, $4 = rounds, $5 = -336h0m0s, $6 = -1m0s, $7 = level, $8 = level
+SELECT text FROM (SELECT (CASE WHEN e.properties ->> $2::text IS NOT NULL THEN (CASE jsonb_typeof(e.properties -> $3::text) WHEN 'number' THEN trim_scale((e.properties -> $3::text)::numeric)::text
+        ELSE e.properties ->> $3::text END) COLLATE "C" END) AS text FROM (
+    SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.properties, e.value, e.items_total, e.discounts, e.currency
     FROM event e JOIN (
       SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
         greatest(a.exposed_at, a.assigned_at) AS exposed
@@ -102,11 +102,15 @@ SELECT text FROM (SELECT (CASE jsonb_typeof(e.properties -> $2::text) WHEN 'numb
           LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
           WHERE a.run_id = $1) s) a
       WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
-    WHERE e.type = $3::text AND e.occurred_at >= a.exposed + $4::interval) e WHERE NOT late AND occurred_at >= exposed + $5::interval AND e.properties ->> $6::text IS NOT NULL) listed GROUP BY text ORDER BY count(*) DESC, text COLLATE "C" LIMIT 1000;
+    WHERE e.type = $4::text AND e.occurred_at >= a.exposed + $5::interval) e WHERE NOT late AND occurred_at >= exposed + $6::interval AND (CASE WHEN e.properties ->> $7::text IS NOT NULL THEN (CASE jsonb_typeof(e.properties -> $8::text) WHEN 'number' THEN trim_scale((e.properties -> $8::text)::numeric)::text
+        ELSE e.properties ->> $8::text END) COLLATE "C" END) IS NOT NULL) listed GROUP BY text ORDER BY count(*) DESC, text COLLATE "C" LIMIT 1000;
+
+-- $1 = level
+SELECT EXISTS (SELECT FROM attribute_name WHERE name = $1);
 
 -- $2 = rounds, $3 = -336h0m0s, $4 = -1m0s
 SELECT text FROM (SELECT jsonb_object_keys(CASE jsonb_typeof(e.properties) WHEN 'object' THEN e.properties END) AS text FROM (
-    SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.properties
+    SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.properties, e.value, e.items_total, e.discounts, e.currency
     FROM event e JOIN (
       SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
         greatest(a.exposed_at, a.assigned_at) AS exposed

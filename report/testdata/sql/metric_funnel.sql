@@ -258,7 +258,7 @@ GROUP BY period, treatment, currency, is_capped;
 -- $4 = -1m0s
 SELECT count(*) AS events, count(*) FILTER (WHERE e.properties ?| $2::text[]) AS described,
   count(*) FILTER (WHERE (e.properties IS NOT NULL AND e.properties @> $3::jsonb)) AS matching FROM (
-  SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.properties
+  SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.properties, e.value, e.items_total, e.discounts, e.currency
   FROM event e JOIN (
     SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
       greatest(a.exposed_at, a.assigned_at) AS exposed
@@ -273,7 +273,7 @@ SELECT count(*) AS events, count(*) FILTER (WHERE e.properties ?| $2::text[]) AS
 -- $4 = rounds, $5 = -336h0m0s, $6 = -1m0s
 SELECT count(*) AS events, count(*) FILTER (WHERE e.properties ?| $2::text[]) AS described,
   count(*) FILTER (WHERE (e.properties IS NOT NULL AND e.properties @> $3::jsonb)) AS matching FROM (
-  SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.properties
+  SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.properties, e.value, e.items_total, e.discounts, e.currency
   FROM event e JOIN (
     SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
       greatest(a.exposed_at, a.assigned_at) AS exposed

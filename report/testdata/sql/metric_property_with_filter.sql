@@ -1,4 +1,4 @@
--- $2 = device, $3 = device, $4 = device, $5 = weight, $6 = weight, $7 = weight, $8 = -1m0s, $9 = -1m0s, $10 = 5m0s, $11 = -1m0s, $12 = 999.999ms, $13 = 1ms, $14 = 999.999ms, $15 = -1m0s, $16 = -2160h0m0s, $17 = -1m0s, $21 = -336h0m0s
+-- $2 = device, $3 = device, $4 = device, $5 = items_total, $6 = items_total, $7 = items_total, $8 = -1m0s, $9 = -1m0s, $10 = 5m0s, $11 = -1m0s, $12 = 999.999ms, $13 = 1ms, $14 = 999.999ms, $15 = -1m0s, $16 = -2160h0m0s, $17 = -1m0s, $21 = -336h0m0s
 SELECT treatment AS cell, 0 AS period, concat_ws(',', sum(z0), sum(z1), sum(z2), sum(z3), sum(z4), sum(z5), sum(z0 * z0), sum(z0 * z1), sum(z0 * z2), sum(z0 * z3), sum(z0 * z4), sum(z0 * z5), sum(z1 * z1), sum(z1 * z2), sum(z1 * z3), sum(z1 * z4), sum(z1 * z5), sum(z2 * z2), sum(z2 * z3), sum(z2 * z4), sum(z2 * z5), sum(z3 * z3), sum(z3 * z4), sum(z3 * z5), sum(z4 * z4), sum(z4 * z5), sum(z5 * z5)) AS moments
 FROM (SELECT unit_key, treatment, exposed, least(recent, 2000000000)::bigint AS z0, least(events, 1)::bigint AS z1, least(events, 2000000000)::bigint AS z2, floor(sqrt(least(events, 2000000000) * 10000))::bigint AS z3, least(greatest(amount, -2000000000), 2000000000)::bigint AS z4, floor(sqrt(greatest(least(greatest(amount, -2000000000), 2000000000), 0) * 100))::bigint AS z5 FROM (
     SELECT unit_key, treatment, exposed, count(*) FILTER (WHERE is_counted) AS events, least(greatest(sum(amount), -9e15), 9e15)::bigint AS amount,
@@ -14,9 +14,9 @@ FROM (SELECT unit_key, treatment, exposed, least(recent, 2000000000)::bigint AS 
         FROM (SELECT *
           FROM (SELECT *, first_value(told0) OVER (
                 PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late
-              ORDER BY ((sent_first OR NOT distrusted) AND NOT (superseded AND (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1))) IS NOT TRUE, tells0 IS NOT TRUE, superseded, abs((extract(epoch FROM least(greatest(occurred_at, '1000-01-01T00:00:00Z'::timestamptz), '9999-01-01T00:00:00Z'::timestamptz) - least(greatest(coalesce(placed_at, occurred_at), '1000-01-01T00:00:00Z'::timestamptz), '9999-01-01T00:00:00Z'::timestamptz)) * 1000000)::bigint), sequence_at, id) AS decided0, first_value(told1) OVER (
-                PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late
-              ORDER BY ((sent_first OR NOT distrusted) AND NOT (superseded AND (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1))) IS NOT TRUE, tells1 IS NOT TRUE, superseded, abs((extract(epoch FROM least(greatest(occurred_at, '1000-01-01T00:00:00Z'::timestamptz), '9999-01-01T00:00:00Z'::timestamptz) - least(greatest(coalesce(placed_at, occurred_at), '1000-01-01T00:00:00Z'::timestamptz), '9999-01-01T00:00:00Z'::timestamptz)) * 1000000)::bigint), sequence_at, id) AS decided1 FROM (
+              ORDER BY ((sent_first OR NOT distrusted) AND NOT (superseded AND (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1))) IS NOT TRUE, tells0 IS NOT TRUE, superseded, abs((extract(epoch FROM least(greatest(occurred_at, '1000-01-01T00:00:00Z'::timestamptz), '9999-01-01T00:00:00Z'::timestamptz) - least(greatest(coalesce(placed_at, occurred_at), '1000-01-01T00:00:00Z'::timestamptz), '9999-01-01T00:00:00Z'::timestamptz)) * 1000000)::bigint), sequence_at, id) AS decided0, coalesce(first_value(told1) OVER (
+                  PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late
+                ORDER BY ((sent_first OR NOT distrusted) AND NOT (superseded AND (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1))) IS NOT TRUE, tells1 IS NOT TRUE, superseded, abs((extract(epoch FROM least(greatest(occurred_at, '1000-01-01T00:00:00Z'::timestamptz), '9999-01-01T00:00:00Z'::timestamptz) - least(greatest(coalesce(placed_at, occurred_at), '1000-01-01T00:00:00Z'::timestamptz), '9999-01-01T00:00:00Z'::timestamptz)) * 1000000)::bigint), sequence_at, id), max(CASE WHEN stands THEN field1 END) OVER (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)) AS decided1 FROM (
               SELECT *, items_total < 0 AND NOT overruled AND bool_or(stands AND items_total = 0) OVER whole IS NOT TRUE AS comes_off,
                 bool_or(stands AND (items_total = 0 AND (purchases > 1 OR (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OR refunds + items_total <= greatest(0, refunded_discounts + coalesce(discounts, 0)) AND refunds < 0)) OVER whole IS TRUE AS is_void
               FROM (
@@ -51,7 +51,7 @@ FROM (SELECT unit_key, treatment, exposed, least(recent, 2000000000)::bigint AS 
                             SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, coalesce(e.valid_from, e.occurred_at) > exposed + $9::interval AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.id, coalesce(e.created_at, e.received_at) AS sequence_at, e.created_at IS NULL AS is_unstamped, e.valid_from,
                               e.items_total, e.discounts, e.currency, e.order_id, e.sender, e.value, e.value::text::numeric AS digits, 0 AS scale, e.properties ->> $2::text IS NOT NULL AS tells0, (CASE WHEN e.properties ->> $3::text IS NOT NULL THEN (CASE jsonb_typeof(e.properties -> $4::text) WHEN 'number' THEN trim_scale((e.properties -> $4::text)::numeric)::text
                                   ELSE e.properties ->> $4::text END) COLLATE "C" END) AS told0, e.properties ->> $5::text IS NOT NULL AS tells1, (CASE WHEN e.properties ->> $6::text IS NOT NULL THEN (CASE jsonb_typeof(e.properties -> $7::text) WHEN 'number' THEN trim_scale((e.properties -> $7::text)::numeric)::text
-                                  ELSE e.properties ->> $7::text END) COLLATE "C" END) AS told1
+                                  ELSE e.properties ->> $7::text END) COLLATE "C" END) AS told1, e.items_total::text AS field1
                             FROM event e JOIN (
                               SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
                                 greatest(a.exposed_at, a.assigned_at) AS exposed
@@ -73,54 +73,125 @@ FROM (SELECT unit_key, treatment, exposed, least(recent, 2000000000)::bigint AS 
 WHERE true
 GROUP BY 1, 2;
 
--- $2 = device, $3 = device, $4 = device, $5 = weight, $6 = weight, $7 = weight, $8 = 5m0s, $9 = 999.999ms, $10 = -1m0s
+-- $2 = device, $3 = device, $4 = device, $5 = items_total, $6 = items_total, $7 = items_total, $8 = weight, $9 = weight, $10 = weight, $11 = 5m0s, $12 = 999.999ms, $13 = -1m0s, $19 = device, $20 = device, $21 = device, $22 = items_total, $23 = items_total, $24 = items_total, $25 = -1m0s, $26 = -1m0s, $27 = 5m0s, $28 = -1m0s, $29 = 999.999ms, $30 = 1ms, $31 = 999.999ms, $32 = -1m0s, $33 = -2160h0m0s, $34 = -1m0s, $38 = -336h0m0s
 SELECT period, treatment AS cell, currency, coalesce(sum(counted), 0)::bigint AS counted, count(*) FILTER (WHERE acted) AS converted,
   coalesce(sum(amount), 0)::text AS sum, coalesce(sum(amount * amount), 0)::text AS squares, count(*) FILTER (WHERE is_capped) AS capped,
   coalesce(sum(volume), 0)::text AS exact_volume, coalesce(sum(unsigned), 0)::text AS exact_unsigned,
   coalesce(sum(before_exposure), 0)::bigint AS before_exposure, coalesce(sum(after_stop), 0)::bigint AS after_stop, coalesce(sum(without_value), 0)::bigint AS without_value,
   coalesce(sum(corrected), 0)::bigint AS corrected, coalesce(sum(cancelled), 0)::bigint AS cancelled, coalesce(sum(without_order), 0)::bigint AS without_order,
-  coalesce(sum(out_of_range), 0)::bigint AS out_of_range
+  coalesce(sum(out_of_range), 0)::bigint AS out_of_range,
+  concat_ws(',', coalesce(sum(amount * z0), 0)::text, coalesce(sum(amount * z1), 0)::text, coalesce(sum(amount * z2), 0)::text, coalesce(sum(amount * z3), 0)::text, coalesce(sum(amount * z4), 0)::text, coalesce(sum(amount * z5), 0)::text) AS with_value
 FROM (
   SELECT *, CASE WHEN is_capped THEN 1 ELSE value END AS amount
   FROM (SELECT *, false AS is_capped FROM (
-      SELECT unit_key, treatment, period, currency, bool_or(acted) AS acted,
-        sum(CASE WHEN fate = 'counts' THEN events END)::bigint AS counted,
-        coalesce(sum(CASE WHEN fate = 'counts' THEN value END), 0)::numeric AS value,
-        sum(CASE WHEN fate = 'before' THEN events END) AS before_exposure,
-        NULL::integer AS after_stop,
-        sum(CASE WHEN fate = 'counts' THEN nullif(events - valued, 0) END) AS without_value,
-        sum(CASE WHEN fate = 'corrected' THEN events END) AS corrected,
-        sum(CASE WHEN fate = 'counts' AND cancelled THEN events END) AS cancelled,
-        sum(CASE WHEN fate = 'stray' THEN events END) AS without_order,
-        sum(CASE WHEN fate = 'out of range' THEN events END) AS out_of_range,
-        sum(CASE WHEN fate = 'counts' THEN magnitude END) AS volume,
-        sum(CASE WHEN fate = 'counts' AND unsigned THEN magnitude END) AS unsigned
+      SELECT unit.*, z0, z1, z2, z3, z4, z5
       FROM (
-        SELECT unit_key, treatment, NULL::text AS currency, fate, fate = 'counts' AND stands AND NOT cancelled AS acted, cancelled,
-          0 AS period, unsigned, 1 AS events, (digits IS NOT NULL)::integer AS valued,
-          CASE WHEN is_void THEN 0 ELSE digits END AS value, abs(CASE WHEN is_void THEN 0 ELSE digits END) AS magnitude, scale
+        SELECT unit_key, treatment, period, currency, bool_or(acted) AS acted,
+          sum(CASE WHEN fate = 'counts' THEN events END)::bigint AS counted,
+          coalesce(sum(CASE WHEN fate = 'counts' THEN value END), 0)::numeric AS value,
+          sum(CASE WHEN fate = 'before' THEN events END) AS before_exposure,
+          NULL::integer AS after_stop,
+          sum(CASE WHEN fate = 'counts' THEN nullif(events - valued, 0) END) AS without_value,
+          sum(CASE WHEN fate = 'corrected' THEN events END) AS corrected,
+          sum(CASE WHEN fate = 'counts' AND cancelled THEN events END) AS cancelled,
+          sum(CASE WHEN fate = 'stray' THEN events END) AS without_order,
+          sum(CASE WHEN fate = 'out of range' THEN events END) AS out_of_range,
+          sum(CASE WHEN fate = 'counts' THEN magnitude END) AS volume,
+          sum(CASE WHEN fate = 'counts' AND unsigned THEN magnitude END) AS unsigned
         FROM (
-          SELECT *, CASE WHEN is_late OR false THEN 'after' WHEN out_of_range THEN 'out of range'
-            WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < exposed + $10::interval THEN 'before'
-            WHEN overruled OR NOT (stands OR comes_off) THEN 'corrected' ELSE 'counts' END AS fate,
-            stands AND is_void AS cancelled
+          SELECT unit_key, treatment, NULL::text AS currency, fate, fate = 'counts' AND stands AND NOT cancelled AS acted, cancelled,
+            0 AS period, unsigned, 1 AS events, (digits IS NOT NULL)::integer AS valued,
+            CASE WHEN is_void THEN 0 ELSE digits END AS value, abs(CASE WHEN is_void THEN 0 ELSE digits END) AS magnitude, scale
           FROM (
-            SELECT *, number::float8 AS value, number::numeric AS digits, 0 AS scale
-            FROM (SELECT *, CASE WHEN property ~ $15::text THEN substring(property, $14::text) END AS number FROM (SELECT *, decided1 AS property
+            SELECT *, CASE WHEN is_late OR false THEN 'after' WHEN out_of_range THEN 'out of range'
+              WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < exposed + $13::interval THEN 'before'
+              WHEN overruled OR NOT (stands OR comes_off) THEN 'corrected' ELSE 'counts' END AS fate,
+              stands AND is_void AS cancelled
+            FROM (
+              SELECT *, number::float8 AS value, number::numeric AS digits, 0 AS scale
+              FROM (SELECT *, CASE WHEN property ~ $18::text THEN substring(property, $17::text) END AS number FROM (SELECT *, decided2 AS property
+                  FROM (SELECT *, first_value(told0) OVER (
+                        PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late
+                      ORDER BY ((sent_first OR NOT distrusted) AND NOT (superseded AND (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1))) IS NOT TRUE, tells0 IS NOT TRUE, superseded, abs((extract(epoch FROM least(greatest(occurred_at, '1000-01-01T00:00:00Z'::timestamptz), '9999-01-01T00:00:00Z'::timestamptz) - least(greatest(coalesce(placed_at, occurred_at), '1000-01-01T00:00:00Z'::timestamptz), '9999-01-01T00:00:00Z'::timestamptz)) * 1000000)::bigint), sequence_at, id) AS decided0, coalesce(first_value(told1) OVER (
+                          PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late
+                        ORDER BY ((sent_first OR NOT distrusted) AND NOT (superseded AND (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1))) IS NOT TRUE, tells1 IS NOT TRUE, superseded, abs((extract(epoch FROM least(greatest(occurred_at, '1000-01-01T00:00:00Z'::timestamptz), '9999-01-01T00:00:00Z'::timestamptz) - least(greatest(coalesce(placed_at, occurred_at), '1000-01-01T00:00:00Z'::timestamptz), '9999-01-01T00:00:00Z'::timestamptz)) * 1000000)::bigint), sequence_at, id), max(CASE WHEN stands THEN field1 END) OVER (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)) AS decided1, first_value(told2) OVER (
+                        PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late
+                      ORDER BY ((sent_first OR NOT distrusted) AND NOT (superseded AND (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1))) IS NOT TRUE, tells2 IS NOT TRUE, superseded, abs((extract(epoch FROM least(greatest(occurred_at, '1000-01-01T00:00:00Z'::timestamptz), '9999-01-01T00:00:00Z'::timestamptz) - least(greatest(coalesce(placed_at, occurred_at), '1000-01-01T00:00:00Z'::timestamptz), '9999-01-01T00:00:00Z'::timestamptz)) * 1000000)::bigint), sequence_at, id) AS decided2 FROM (
+                      SELECT *, items_total < 0 AND NOT overruled AND bool_or(stands AND items_total = 0) OVER whole IS NOT TRUE AS comes_off,
+                        bool_or(stands AND (items_total = 0 AND (purchases > 1 OR (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OR refunds + items_total <= greatest(0, refunded_discounts + coalesce(discounts, 0)) AND refunds < 0)) OVER whole IS TRUE AS is_void
+                      FROM (
+                        SELECT *, CASE WHEN first_at <= earliest + $11::interval THEN first_at
+                          ELSE coalesce(earliest, CASE WHEN order_id IS NULL THEN occurred_at END) END AS placed_at,
+                          items_total >= 0 AND 1 = row_number() OVER (
+                            PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late
+                          ORDER BY overruled, items_total >= 0 DESC, items_total = 0 AND (occurred_at = latest OR sequence_at = last_sent) DESC,
+                            occurred_at >= latest - $11::interval DESC, sequence_at DESC, occurred_at DESC, id) AS stands
+                        FROM (
+                          SELECT *, count(*) FILTER (WHERE came_first OR NOT overruled) OVER whole AS purchases,
+                            sum(items_total) FILTER (WHERE items_total < 0 AND NOT overruled) OVER same_currency AS refunds,
+                            sum(coalesce(discounts, 0)) FILTER (WHERE items_total < 0 AND NOT overruled) OVER same_currency AS refunded_discounts,
+                            min(occurred_at) FILTER (WHERE items_total >= 0 AND came_first) OVER whole AS first_at,
+                            min(occurred_at) FILTER (WHERE items_total >= 0 AND (came_first OR NOT overruled)) OVER whole AS earliest,
+                            max(occurred_at) FILTER (WHERE items_total >= 0 AND NOT overruled) OVER whole AS latest,
+                            max(sequence_at) FILTER (WHERE items_total >= 0 AND NOT overruled) OVER whole AS last_sent
+                          FROM (
+                            SELECT *, distrusted OR superseded AS overruled
+                            FROM (
+                              SELECT *, (sender > min(coalesce(sender, 1)) FILTER (WHERE items_total >= 0) OVER whole) IS TRUE AS distrusted,
+                                (items_total >= 0 AND sequence_at < max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole
+                                  OR items_total > 0 AND occurred_at + $12::interval < max(valid_from) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole AND is_unstamped AND valid_from IS NULL AND substr(id::text, 15, 1) <> '5') IS TRUE AS superseded,
+                                sequence_at = min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole AS sent_first,
+                                sequence_at = coalesce(max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole,
+                                  min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole) AS came_first
+                              FROM (SELECT *, late AS is_late FROM (SELECT *, false AS out_of_range FROM (
+                                    SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.id, coalesce(e.created_at, e.received_at) AS sequence_at, e.created_at IS NULL AS is_unstamped, e.valid_from,
+                                      e.items_total, e.discounts, e.currency, e.order_id, e.sender, e.properties ->> $2::text IS NOT NULL AS tells0, (CASE WHEN e.properties ->> $3::text IS NOT NULL THEN (CASE jsonb_typeof(e.properties -> $4::text) WHEN 'number' THEN trim_scale((e.properties -> $4::text)::numeric)::text
+                                          ELSE e.properties ->> $4::text END) COLLATE "C" END) AS told0, e.properties ->> $5::text IS NOT NULL AS tells1, (CASE WHEN e.properties ->> $6::text IS NOT NULL THEN (CASE jsonb_typeof(e.properties -> $7::text) WHEN 'number' THEN trim_scale((e.properties -> $7::text)::numeric)::text
+                                          ELSE e.properties ->> $7::text END) COLLATE "C" END) AS told1, e.items_total::text AS field1, e.properties ->> $8::text IS NOT NULL AS tells2, (CASE WHEN e.properties ->> $9::text IS NOT NULL THEN (CASE jsonb_typeof(e.properties -> $10::text) WHEN 'number' THEN trim_scale((e.properties -> $10::text)::numeric)::text
+                                          ELSE e.properties ->> $10::text END) COLLATE "C" END) AS told2
+                                    FROM event e JOIN (
+                                      SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
+                                        greatest(a.exposed_at, a.assigned_at) AS exposed
+                                      FROM (SELECT *, unit_key AS id FROM (
+                                          SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
+                                          FROM assignment a
+                                          LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
+                                          WHERE a.run_id = $1) s) a
+                                      WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
+                                    WHERE e.type = 'purchase') e) dated) sent
+                              WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)
+                            ) marked) seen
+                          WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late), same_currency AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late, currency)
+                        ) timed) ranked
+                      WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)) told) told
+                  WHERE true AND (false OR (NOT (decided0 = ANY ($14::text[]))) OR (CASE WHEN decided1 ~ $15::text THEN left(decided1, 60)::float8 END > $16::float8)) AND items_total >= 0) described) numbered) purchase) a WHERE true) act
+        WHERE period IS NOT NULL
+        GROUP BY unit_key, treatment, period, currency) unit FULL JOIN (SELECT unit_key, treatment, exposed, least(recent, 2000000000)::bigint AS z0, least(events, 1)::bigint AS z1, least(events, 2000000000)::bigint AS z2, floor(sqrt(least(events, 2000000000) * 10000))::bigint AS z3, least(greatest(amount, -2000000000), 2000000000)::bigint AS z4, floor(sqrt(greatest(least(greatest(amount, -2000000000), 2000000000), 0) * 100))::bigint AS z5 FROM (
+          SELECT unit_key, treatment, exposed, count(*) FILTER (WHERE is_counted) AS events, least(greatest(sum(amount), -9e15), 9e15)::bigint AS amount,
+            count(*) FILTER (WHERE is_counted AND occurred_at >= exposed + $38::interval) AS recent
+          FROM (
+            SELECT unit_key, treatment, exposed, placed_at AS occurred_at, stands AND NOT cancelled AS is_counted,
+              CASE WHEN is_void THEN 0 ELSE items_total - coalesce(discounts, 0) END AS amount
+            FROM (
+              SELECT *, CASE WHEN is_late OR placed_at > exposed + $32::interval THEN 'after' WHEN out_of_range THEN 'out of range'
+                WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < exposed + $33::interval THEN 'outside' WHEN placed_at >= exposed + $34::interval THEN 'outside'
+                WHEN overruled OR NOT (stands OR comes_off) THEN 'corrected' ELSE 'counts' END AS fate,
+                stands AND is_void AS cancelled
+              FROM (SELECT *
                 FROM (SELECT *, first_value(told0) OVER (
                       PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late
-                    ORDER BY ((sent_first OR NOT distrusted) AND NOT (superseded AND (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1))) IS NOT TRUE, tells0 IS NOT TRUE, superseded, abs((extract(epoch FROM least(greatest(occurred_at, '1000-01-01T00:00:00Z'::timestamptz), '9999-01-01T00:00:00Z'::timestamptz) - least(greatest(coalesce(placed_at, occurred_at), '1000-01-01T00:00:00Z'::timestamptz), '9999-01-01T00:00:00Z'::timestamptz)) * 1000000)::bigint), sequence_at, id) AS decided0, first_value(told1) OVER (
-                      PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late
-                    ORDER BY ((sent_first OR NOT distrusted) AND NOT (superseded AND (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1))) IS NOT TRUE, tells1 IS NOT TRUE, superseded, abs((extract(epoch FROM least(greatest(occurred_at, '1000-01-01T00:00:00Z'::timestamptz), '9999-01-01T00:00:00Z'::timestamptz) - least(greatest(coalesce(placed_at, occurred_at), '1000-01-01T00:00:00Z'::timestamptz), '9999-01-01T00:00:00Z'::timestamptz)) * 1000000)::bigint), sequence_at, id) AS decided1 FROM (
+                    ORDER BY ((sent_first OR NOT distrusted) AND NOT (superseded AND (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1))) IS NOT TRUE, tells0 IS NOT TRUE, superseded, abs((extract(epoch FROM least(greatest(occurred_at, '1000-01-01T00:00:00Z'::timestamptz), '9999-01-01T00:00:00Z'::timestamptz) - least(greatest(coalesce(placed_at, occurred_at), '1000-01-01T00:00:00Z'::timestamptz), '9999-01-01T00:00:00Z'::timestamptz)) * 1000000)::bigint), sequence_at, id) AS decided0, coalesce(first_value(told1) OVER (
+                        PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late
+                      ORDER BY ((sent_first OR NOT distrusted) AND NOT (superseded AND (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1))) IS NOT TRUE, tells1 IS NOT TRUE, superseded, abs((extract(epoch FROM least(greatest(occurred_at, '1000-01-01T00:00:00Z'::timestamptz), '9999-01-01T00:00:00Z'::timestamptz) - least(greatest(coalesce(placed_at, occurred_at), '1000-01-01T00:00:00Z'::timestamptz), '9999-01-01T00:00:00Z'::timestamptz)) * 1000000)::bigint), sequence_at, id), max(CASE WHEN stands THEN field1 END) OVER (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)) AS decided1 FROM (
                     SELECT *, items_total < 0 AND NOT overruled AND bool_or(stands AND items_total = 0) OVER whole IS NOT TRUE AS comes_off,
                       bool_or(stands AND (items_total = 0 AND (purchases > 1 OR (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OR refunds + items_total <= greatest(0, refunded_discounts + coalesce(discounts, 0)) AND refunds < 0)) OVER whole IS TRUE AS is_void
                     FROM (
-                      SELECT *, CASE WHEN first_at <= earliest + $8::interval THEN first_at
+                      SELECT *, CASE WHEN first_at <= earliest + $27::interval THEN first_at
                         ELSE coalesce(earliest, CASE WHEN order_id IS NULL THEN occurred_at END) END AS placed_at,
                         items_total >= 0 AND 1 = row_number() OVER (
                           PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late
                         ORDER BY overruled, items_total >= 0 DESC, items_total = 0 AND (occurred_at = latest OR sequence_at = last_sent) DESC,
-                          occurred_at >= latest - $8::interval DESC, sequence_at DESC, occurred_at DESC, id) AS stands
+                          occurred_at >= latest - $27::interval DESC, sequence_at DESC, occurred_at DESC, id) AS stands
                       FROM (
                         SELECT *, count(*) FILTER (WHERE came_first OR NOT overruled) OVER whole AS purchases,
                           sum(items_total) FILTER (WHERE items_total < 0 AND NOT overruled) OVER same_currency AS refunds,
@@ -134,15 +205,19 @@ FROM (
                           FROM (
                             SELECT *, (sender > min(coalesce(sender, 1)) FILTER (WHERE items_total >= 0) OVER whole) IS TRUE AS distrusted,
                               (items_total >= 0 AND sequence_at < max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole
-                                OR items_total > 0 AND occurred_at + $9::interval < max(valid_from) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole AND is_unstamped AND valid_from IS NULL AND substr(id::text, 15, 1) <> '5') IS TRUE AS superseded,
+                                OR items_total > 0 AND occurred_at + $31::interval < max(valid_from) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole AND is_unstamped AND valid_from IS NULL AND substr(id::text, 15, 1) <> '5') IS TRUE AS superseded,
                               sequence_at = min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole AS sent_first,
                               sequence_at = coalesce(max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole,
                                 min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole) AS came_first
-                            FROM (SELECT *, late AS is_late FROM (SELECT *, false AS out_of_range FROM (
-                                  SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.id, coalesce(e.created_at, e.received_at) AS sequence_at, e.created_at IS NULL AS is_unstamped, e.valid_from,
-                                    e.items_total, e.discounts, e.currency, e.order_id, e.sender, e.properties ->> $2::text IS NOT NULL AS tells0, (CASE WHEN e.properties ->> $3::text IS NOT NULL THEN (CASE jsonb_typeof(e.properties -> $4::text) WHEN 'number' THEN trim_scale((e.properties -> $4::text)::numeric)::text
-                                        ELSE e.properties ->> $4::text END) COLLATE "C" END) AS told0, e.properties ->> $5::text IS NOT NULL AS tells1, (CASE WHEN e.properties ->> $6::text IS NOT NULL THEN (CASE jsonb_typeof(e.properties -> $7::text) WHEN 'number' THEN trim_scale((e.properties -> $7::text)::numeric)::text
-                                        ELSE e.properties ->> $7::text END) COLLATE "C" END) AS told1
+                            FROM (
+                              SELECT *, (late OR sequence_at > exposed + $28::interval AND items_total >= 0 AND valid_from IS NULL
+                                  AND sequence_at > min(sequence_at) FILTER (WHERE (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER (alike ORDER BY occurred_at RANGE BETWEEN $29::interval PRECEDING AND $29::interval FOLLOWING)
+                                  AND sequence_at > min(sequence_at) FILTER (WHERE (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER alike + $30::interval) IS TRUE AS is_late
+                              FROM (SELECT *, (greatest(items_total, discounts, 0) > 100000000000000 OR least(items_total, discounts, 0) < -100000000000000) AS out_of_range FROM (
+                                  SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, coalesce(e.valid_from, e.occurred_at) > exposed + $26::interval AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.id, coalesce(e.created_at, e.received_at) AS sequence_at, e.created_at IS NULL AS is_unstamped, e.valid_from,
+                                    e.items_total, e.discounts, e.currency, e.order_id, e.sender, e.value, e.value::text::numeric AS digits, 0 AS scale, e.properties ->> $19::text IS NOT NULL AS tells0, (CASE WHEN e.properties ->> $20::text IS NOT NULL THEN (CASE jsonb_typeof(e.properties -> $21::text) WHEN 'number' THEN trim_scale((e.properties -> $21::text)::numeric)::text
+                                        ELSE e.properties ->> $21::text END) COLLATE "C" END) AS told0, e.properties ->> $22::text IS NOT NULL AS tells1, (CASE WHEN e.properties ->> $23::text IS NOT NULL THEN (CASE jsonb_typeof(e.properties -> $24::text) WHEN 'number' THEN trim_scale((e.properties -> $24::text)::numeric)::text
+                                        ELSE e.properties ->> $24::text END) COLLATE "C" END) AS told1, e.items_total::text AS field1
                                   FROM event e JOIN (
                                     SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
                                       greatest(a.exposed_at, a.assigned_at) AS exposed
@@ -152,68 +227,20 @@ FROM (
                                         LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
                                         WHERE a.run_id = $1) s) a
                                     WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
-                                  WHERE e.type = 'purchase') e) dated) sent
+                                  WHERE (e.type = 'purchase' OR e.type = '(moved purchase)' AND (e.valid_until > exposed + $25::interval))) e) dated
+                              WINDOW alike AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, items_total >= 0, coalesce(sender, 1))) sent
                             WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)
                           ) marked) seen
                         WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late), same_currency AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late, currency)
                       ) timed) ranked
                     WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)) told) told
-                WHERE true AND (false OR (NOT (decided0 = ANY ($11::text[]))) OR (CASE WHEN decided1 ~ $12::text THEN left(decided1, 60)::float8 END > $13::float8)) AND items_total >= 0) described) numbered) purchase) a WHERE true) act
-      WHERE period IS NOT NULL
-      GROUP BY unit_key, treatment, period, currency) unit) unit
+                WHERE true AND (false OR (NOT (decided0 = ANY ($35::text[]))) OR (CASE WHEN decided1 ~ $36::text THEN left(decided1, 60)::float8 END > $37::float8))) purchase) judged WHERE fate = 'counts') earlier
+          GROUP BY unit_key, treatment, exposed) totals) history ON history.unit_key = unit.unit_key
+      WHERE coalesce(unit.treatment, -1) >= 0) unit) unit
 ) unit
 GROUP BY period, treatment, currency, is_capped;
 
--- $2 = device, $3 = device, $5 = weight, $6 = weight, $9 = -1m0s
-SELECT count(*) AS events, count(*) FILTER (WHERE (false OR (NOT ((CASE WHEN e.properties ->> $2::text IS NOT NULL THEN (CASE jsonb_typeof(e.properties -> $3::text) WHEN 'number' THEN trim_scale((e.properties -> $3::text)::numeric)::text
-              ELSE e.properties ->> $3::text END) COLLATE "C" END) = ANY ($4::text[]))) OR (CASE WHEN (CASE WHEN e.properties ->> $5::text IS NOT NULL THEN (CASE jsonb_typeof(e.properties -> $6::text) WHEN 'number' THEN trim_scale((e.properties -> $6::text)::numeric)::text
-            ELSE e.properties ->> $6::text END) COLLATE "C" END) ~ $7::text THEN left((CASE WHEN e.properties ->> $5::text IS NOT NULL THEN (CASE jsonb_typeof(e.properties -> $6::text) WHEN 'number' THEN trim_scale((e.properties -> $6::text)::numeric)::text
-              ELSE e.properties ->> $6::text END) COLLATE "C" END), 60)::float8 END > $8::float8))) AS matching FROM (
-  SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.properties
-  FROM event e JOIN (
-    SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
-      greatest(a.exposed_at, a.assigned_at) AS exposed
-    FROM (SELECT *, unit_key AS id FROM (
-        SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
-        FROM assignment a
-        LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
-        WHERE a.run_id = $1) s) a
-    WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
-  WHERE e.type = 'purchase') e WHERE NOT late AND occurred_at >= exposed + $9::interval;
-
--- $2 = device, $3 = -1m0s, $4 = device
-SELECT text FROM (SELECT (CASE jsonb_typeof(e.properties -> $2::text) WHEN 'number' THEN trim_scale((e.properties -> $2::text)::numeric)::text
-      ELSE e.properties ->> $2::text END) COLLATE "C" AS text FROM (
-    SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.properties
-    FROM event e JOIN (
-      SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
-        greatest(a.exposed_at, a.assigned_at) AS exposed
-      FROM (SELECT *, unit_key AS id FROM (
-          SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
-          FROM assignment a
-          LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
-          WHERE a.run_id = $1) s) a
-      WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
-    WHERE e.type = 'purchase') e WHERE NOT late AND occurred_at >= exposed + $3::interval AND e.properties ->> $4::text IS NOT NULL) listed GROUP BY text ORDER BY count(*) DESC, text COLLATE "C" LIMIT 1000;
-
--- $1 = weight
-SELECT EXISTS (SELECT FROM attribute_name WHERE name = $1);
-
--- $2 = -1m0s
-SELECT text FROM (SELECT jsonb_object_keys(CASE jsonb_typeof(e.properties) WHEN 'object' THEN e.properties END) AS text FROM (
-    SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.properties
-    FROM event e JOIN (
-      SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
-        greatest(a.exposed_at, a.assigned_at) AS exposed
-      FROM (SELECT *, unit_key AS id FROM (
-          SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
-          FROM assignment a
-          LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
-          WHERE a.run_id = $1) s) a
-      WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
-    WHERE e.type = 'purchase') e WHERE NOT late AND occurred_at >= exposed + $2::interval) listed GROUP BY text ORDER BY count(*) DESC, text COLLATE "C" LIMIT 1000;
-
--- $2 = device, $3 = device, $4 = device, $5 = weight, $6 = weight, $7 = weight, $8 = 5m0s, $9 = 999.999ms, $10 = 1ms, $11 = 999.999ms, $12 = -336h0m0s, $13 = -1m0s
+-- $2 = device, $3 = device, $4 = device, $5 = items_total, $6 = items_total, $7 = items_total, $8 = weight, $9 = weight, $10 = weight, $11 = 5m0s, $12 = 999.999ms, $13 = 1ms, $14 = 999.999ms, $15 = -336h0m0s, $16 = -1m0s
 SELECT period, treatment AS cell, currency, coalesce(sum(counted), 0)::bigint AS counted, count(*) FILTER (WHERE acted) AS converted,
   coalesce(sum(amount), 0)::text AS sum, coalesce(sum(amount * amount), 0)::text AS squares, count(*) FILTER (WHERE is_capped) AS capped,
   coalesce(sum(volume), 0)::text AS exact_volume, coalesce(sum(unsigned), 0)::text AS exact_unsigned,
@@ -241,26 +268,28 @@ FROM (
           CASE WHEN is_void THEN 0 ELSE digits END AS value, abs(CASE WHEN is_void THEN 0 ELSE digits END) AS magnitude, scale
         FROM (
           SELECT *, CASE WHEN is_late OR placed_at > exposed THEN 'after' WHEN out_of_range THEN 'out of range'
-            WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < exposed + $12::interval THEN 'before' WHEN placed_at >= exposed + $13::interval THEN 'outside'
+            WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < exposed + $15::interval THEN 'before' WHEN placed_at >= exposed + $16::interval THEN 'outside'
             WHEN overruled OR NOT (stands OR comes_off) THEN 'corrected' ELSE 'counts' END AS fate,
             stands AND is_void AS cancelled
           FROM (
             SELECT *, number::float8 AS value, number::numeric AS digits, 0 AS scale
-            FROM (SELECT *, CASE WHEN property ~ $18::text THEN substring(property, $17::text) END AS number FROM (SELECT *, decided1 AS property
+            FROM (SELECT *, CASE WHEN property ~ $21::text THEN substring(property, $20::text) END AS number FROM (SELECT *, decided2 AS property
                 FROM (SELECT *, first_value(told0) OVER (
                       PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late
-                    ORDER BY ((sent_first OR NOT distrusted) AND NOT (superseded AND (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1))) IS NOT TRUE, tells0 IS NOT TRUE, superseded, abs((extract(epoch FROM least(greatest(occurred_at, '1000-01-01T00:00:00Z'::timestamptz), '9999-01-01T00:00:00Z'::timestamptz) - least(greatest(coalesce(placed_at, occurred_at), '1000-01-01T00:00:00Z'::timestamptz), '9999-01-01T00:00:00Z'::timestamptz)) * 1000000)::bigint), sequence_at, id) AS decided0, first_value(told1) OVER (
+                    ORDER BY ((sent_first OR NOT distrusted) AND NOT (superseded AND (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1))) IS NOT TRUE, tells0 IS NOT TRUE, superseded, abs((extract(epoch FROM least(greatest(occurred_at, '1000-01-01T00:00:00Z'::timestamptz), '9999-01-01T00:00:00Z'::timestamptz) - least(greatest(coalesce(placed_at, occurred_at), '1000-01-01T00:00:00Z'::timestamptz), '9999-01-01T00:00:00Z'::timestamptz)) * 1000000)::bigint), sequence_at, id) AS decided0, coalesce(first_value(told1) OVER (
+                        PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late
+                      ORDER BY ((sent_first OR NOT distrusted) AND NOT (superseded AND (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1))) IS NOT TRUE, tells1 IS NOT TRUE, superseded, abs((extract(epoch FROM least(greatest(occurred_at, '1000-01-01T00:00:00Z'::timestamptz), '9999-01-01T00:00:00Z'::timestamptz) - least(greatest(coalesce(placed_at, occurred_at), '1000-01-01T00:00:00Z'::timestamptz), '9999-01-01T00:00:00Z'::timestamptz)) * 1000000)::bigint), sequence_at, id), max(CASE WHEN stands THEN field1 END) OVER (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)) AS decided1, first_value(told2) OVER (
                       PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late
-                    ORDER BY ((sent_first OR NOT distrusted) AND NOT (superseded AND (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1))) IS NOT TRUE, tells1 IS NOT TRUE, superseded, abs((extract(epoch FROM least(greatest(occurred_at, '1000-01-01T00:00:00Z'::timestamptz), '9999-01-01T00:00:00Z'::timestamptz) - least(greatest(coalesce(placed_at, occurred_at), '1000-01-01T00:00:00Z'::timestamptz), '9999-01-01T00:00:00Z'::timestamptz)) * 1000000)::bigint), sequence_at, id) AS decided1 FROM (
+                    ORDER BY ((sent_first OR NOT distrusted) AND NOT (superseded AND (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1))) IS NOT TRUE, tells2 IS NOT TRUE, superseded, abs((extract(epoch FROM least(greatest(occurred_at, '1000-01-01T00:00:00Z'::timestamptz), '9999-01-01T00:00:00Z'::timestamptz) - least(greatest(coalesce(placed_at, occurred_at), '1000-01-01T00:00:00Z'::timestamptz), '9999-01-01T00:00:00Z'::timestamptz)) * 1000000)::bigint), sequence_at, id) AS decided2 FROM (
                     SELECT *, items_total < 0 AND NOT overruled AND bool_or(stands AND items_total = 0) OVER whole IS NOT TRUE AS comes_off,
                       bool_or(stands AND (items_total = 0 AND (purchases > 1 OR (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OR refunds + items_total <= greatest(0, refunded_discounts + coalesce(discounts, 0)) AND refunds < 0)) OVER whole IS TRUE AS is_void
                     FROM (
-                      SELECT *, CASE WHEN first_at <= earliest + $8::interval THEN first_at
+                      SELECT *, CASE WHEN first_at <= earliest + $11::interval THEN first_at
                         ELSE coalesce(earliest, CASE WHEN order_id IS NULL THEN occurred_at END) END AS placed_at,
                         items_total >= 0 AND 1 = row_number() OVER (
                           PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late
                         ORDER BY overruled, items_total >= 0 DESC, items_total = 0 AND (occurred_at = latest OR sequence_at = last_sent) DESC,
-                          occurred_at >= latest - $8::interval DESC, sequence_at DESC, occurred_at DESC, id) AS stands
+                          occurred_at >= latest - $11::interval DESC, sequence_at DESC, occurred_at DESC, id) AS stands
                       FROM (
                         SELECT *, count(*) FILTER (WHERE came_first OR NOT overruled) OVER whole AS purchases,
                           sum(items_total) FILTER (WHERE items_total < 0 AND NOT overruled) OVER same_currency AS refunds,
@@ -274,19 +303,20 @@ FROM (
                           FROM (
                             SELECT *, (sender > min(coalesce(sender, 1)) FILTER (WHERE items_total >= 0) OVER whole) IS TRUE AS distrusted,
                               (items_total >= 0 AND sequence_at < max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole
-                                OR items_total > 0 AND occurred_at + $11::interval < max(valid_from) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole AND is_unstamped AND valid_from IS NULL AND substr(id::text, 15, 1) <> '5') IS TRUE AS superseded,
+                                OR items_total > 0 AND occurred_at + $14::interval < max(valid_from) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole AND is_unstamped AND valid_from IS NULL AND substr(id::text, 15, 1) <> '5') IS TRUE AS superseded,
                               sequence_at = min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole AS sent_first,
                               sequence_at = coalesce(max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole,
                                 min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole) AS came_first
                             FROM (
                               SELECT *, (late OR sequence_at > exposed AND items_total >= 0 AND valid_from IS NULL
-                                  AND sequence_at > min(sequence_at) FILTER (WHERE (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER (alike ORDER BY occurred_at RANGE BETWEEN $9::interval PRECEDING AND $9::interval FOLLOWING)
-                                  AND sequence_at > min(sequence_at) FILTER (WHERE (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER alike + $10::interval) IS TRUE AS is_late
+                                  AND sequence_at > min(sequence_at) FILTER (WHERE (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER (alike ORDER BY occurred_at RANGE BETWEEN $12::interval PRECEDING AND $12::interval FOLLOWING)
+                                  AND sequence_at > min(sequence_at) FILTER (WHERE (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER alike + $13::interval) IS TRUE AS is_late
                               FROM (SELECT *, false AS out_of_range FROM (
                                   SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, coalesce(e.valid_from, e.occurred_at) > exposed AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.id, coalesce(e.created_at, e.received_at) AS sequence_at, e.created_at IS NULL AS is_unstamped, e.valid_from,
                                     e.items_total, e.discounts, e.currency, e.order_id, e.sender, e.properties ->> $2::text IS NOT NULL AS tells0, (CASE WHEN e.properties ->> $3::text IS NOT NULL THEN (CASE jsonb_typeof(e.properties -> $4::text) WHEN 'number' THEN trim_scale((e.properties -> $4::text)::numeric)::text
                                         ELSE e.properties ->> $4::text END) COLLATE "C" END) AS told0, e.properties ->> $5::text IS NOT NULL AS tells1, (CASE WHEN e.properties ->> $6::text IS NOT NULL THEN (CASE jsonb_typeof(e.properties -> $7::text) WHEN 'number' THEN trim_scale((e.properties -> $7::text)::numeric)::text
-                                        ELSE e.properties ->> $7::text END) COLLATE "C" END) AS told1
+                                        ELSE e.properties ->> $7::text END) COLLATE "C" END) AS told1, e.items_total::text AS field1, e.properties ->> $8::text IS NOT NULL AS tells2, (CASE WHEN e.properties ->> $9::text IS NOT NULL THEN (CASE jsonb_typeof(e.properties -> $10::text) WHEN 'number' THEN trim_scale((e.properties -> $10::text)::numeric)::text
+                                        ELSE e.properties ->> $10::text END) COLLATE "C" END) AS told2
                                   FROM event e JOIN (
                                     SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
                                       greatest(a.exposed_at, a.assigned_at) AS exposed
@@ -303,7 +333,7 @@ FROM (
                         WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late), same_currency AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late, currency)
                       ) timed) ranked
                     WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)) told) told
-                WHERE true AND (false OR (NOT (decided0 = ANY ($14::text[]))) OR (CASE WHEN decided1 ~ $15::text THEN left(decided1, 60)::float8 END > $16::float8)) AND items_total >= 0) described) numbered) purchase) a WHERE true) act
+                WHERE true AND (false OR (NOT (decided0 = ANY ($17::text[]))) OR (CASE WHEN decided1 ~ $18::text THEN left(decided1, 60)::float8 END > $19::float8)) AND items_total >= 0) described) numbered) purchase) a WHERE true) act
       WHERE period IS NOT NULL
       GROUP BY unit_key, treatment, period, currency) unit) unit
 ) unit

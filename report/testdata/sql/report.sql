@@ -45,18 +45,16 @@ FROM (SELECT *, NOT excluded AND ($3::boolean OR NOT conflicting) AS counts FROM
 GROUP BY 1, 2, 3
 ORDER BY 1, 2, 3;
 
-SELECT event, CASE WHEN EXISTS (
-  SELECT FROM alias own JOIN alias other USING (person) JOIN unit merged ON merged.key = other.unit_key WHERE own.unit_key = u.key AND merged.type = expected
-) THEN expected ELSE u.type END AS unit_type, expected, count(*) AS events
+SELECT event, u.type AS unit_type, count(*) AS events, coalesce(
+    (SELECT l.unit_type FROM run r JOIN experiment e ON e.id = r.experiment_id JOIN layer l ON l.id = e.layer_id WHERE r.id = $1), '') AS expected
 FROM (
   SELECT type AS event, unit_key, row_number() OVER (PARTITION BY type ORDER BY md5(id::text)) AS no
   FROM event TABLESAMPLE SYSTEM (least(100, 100.0 * 500 * 8192 / greatest(1, (SELECT sum(heap_bytes)::bigint FROM event_partition)))) REPEATABLE (1)
   WHERE type = ANY ($2) AND occurred_at BETWEEN $3 AND $4
 ) sample
 CROSS JOIN LATERAL (SELECT key, type FROM unit WHERE key = sample.unit_key OFFSET 0) u
-CROSS JOIN (SELECT l.unit_type FROM run r JOIN experiment e ON e.id = r.experiment_id JOIN layer l ON l.id = e.layer_id WHERE r.id = $1) layer (expected)
 WHERE no <= 200
-GROUP BY 1, 2, 3
-ORDER BY 1, 4 DESC, 2;
+GROUP BY 1, 2
+ORDER BY 1, 3 DESC, 2;
 
 SELECT json_object_agg(kind, no), count_changes() FROM (SELECT kind, max(no) AS no FROM input_change GROUP BY kind) latest;

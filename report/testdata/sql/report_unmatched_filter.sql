@@ -161,7 +161,7 @@ GROUP BY period, treatment, currency, is_capped;
 -- $6 = -1m0s
 SELECT count(*) AS events, count(*) FILTER (WHERE e.properties ?| $2::text[]) AS described,
   count(*) FILTER (WHERE (e.properties IS NOT NULL AND e.properties @> $3::jsonb AND (e.properties @> $4::jsonb OR e.properties @> $5::jsonb))) AS matching FROM (
-  SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.properties
+  SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.properties, e.value, e.items_total, e.discounts, e.currency
   FROM event e JOIN (
     SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
       greatest(a.exposed_at, a.assigned_at) AS exposed
@@ -173,10 +173,40 @@ SELECT count(*) AS events, count(*) FILTER (WHERE e.properties ?| $2::text[]) AS
     WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
   WHERE e.type = 'purchase') e WHERE NOT late AND occurred_at >= exposed + $6::interval;
 
+-- $2 = colour, $3 = colour, $4 = -1m0s, $5 = colour, $6 = colour
+SELECT text FROM (SELECT (CASE WHEN e.properties ->> $2::text IS NOT NULL THEN (CASE jsonb_typeof(e.properties -> $3::text) WHEN 'number' THEN trim_scale((e.properties -> $3::text)::numeric)::text
+        ELSE e.properties ->> $3::text END) COLLATE "C" END) AS text FROM (
+    SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.properties, e.value, e.items_total, e.discounts, e.currency
+    FROM event e JOIN (
+      SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
+        greatest(a.exposed_at, a.assigned_at) AS exposed
+      FROM (SELECT *, unit_key AS id FROM (
+          SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
+          FROM assignment a
+          LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
+          WHERE a.run_id = $1) s) a
+      WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
+    WHERE e.type = 'purchase') e WHERE NOT late AND occurred_at >= exposed + $4::interval AND (CASE WHEN e.properties ->> $5::text IS NOT NULL THEN (CASE jsonb_typeof(e.properties -> $6::text) WHEN 'number' THEN trim_scale((e.properties -> $6::text)::numeric)::text
+        ELSE e.properties ->> $6::text END) COLLATE "C" END) IS NOT NULL) listed GROUP BY text ORDER BY count(*) DESC, text COLLATE "C" LIMIT 1000;
+
+-- $2 = -1m0s
+SELECT text FROM (SELECT jsonb_object_keys(CASE jsonb_typeof(e.properties) WHEN 'object' THEN e.properties END) AS text FROM (
+    SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.properties, e.value, e.items_total, e.discounts, e.currency
+    FROM event e JOIN (
+      SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
+        greatest(a.exposed_at, a.assigned_at) AS exposed
+      FROM (SELECT *, unit_key AS id FROM (
+          SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
+          FROM assignment a
+          LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
+          WHERE a.run_id = $1) s) a
+      WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
+    WHERE e.type = 'purchase') e WHERE NOT late AND occurred_at >= exposed + $2::interval) listed GROUP BY text ORDER BY count(*) DESC, text COLLATE "C" LIMIT 1000;
+
 -- $5 = -1m0s
 SELECT count(*) AS events, count(*) FILTER (WHERE e.properties ?| $2::text[]) AS described,
   count(*) FILTER (WHERE (e.properties IS NOT NULL AND (e.properties @> $3::jsonb OR e.properties @> $4::jsonb))) AS matching FROM (
-  SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.properties
+  SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.properties, e.value, e.items_total, e.discounts, e.currency
   FROM event e JOIN (
     SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
       greatest(a.exposed_at, a.assigned_at) AS exposed
