@@ -171,6 +171,9 @@ func (d *Design) runComparison(spec testSpec) (*content.Comparison, error) {
 	if !d.e.FixedHorizon || d.isStopped() {
 		spec.rule = d.defaultRule()
 	}
+	if spec.isRegressed {
+		spec.reduction = c.Adjusted.Reduction.Value
+	}
 	if d.tests[c] = spec; c.Adjusted != nil {
 		c.Adjusted.UnitsSaved = countSavedUnits(spec.units, c.Adjusted.Reduction)
 	}

@@ -38,6 +38,7 @@ type testSpec struct {
 	contributors   float64    // the result of countContributors; 0 for a quantile
 	isQuantile     bool
 	isRegressed    bool                    // the effect is adjusted automatically; see regress
+	reduction      float64                 // the share of the variance that the automatic adjustment removes
 	inAllStrata    bool                    // the treatment ran in all strata (periods of constant traffic weights) that the estimate uses
 	probHigher     func() (float64, error) // probability that the treatment has the higher value; nil means derive it from the test
 

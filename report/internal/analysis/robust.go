@@ -26,8 +26,7 @@ func addRobustTest(t *testSpec, metricMethod method, m experiment.Metric, strata
 		}
 		c, treated := robustMean(metricMethod, m, s.Control), robustMean(metricMethod, m, s.Treatment)
 		if cuped != nil {
-			c.Variance, c.Explained = cuped[i].Variances[0], max(c.Variance-cuped[i].Variances[0], 0)
-			treated.Variance, treated.Value = cuped[i].Variances[1], c.Value+cuped[i].Difference.Estimate.Value
+			c, treated = adjustMeans(c, treated, cuped[i], t.isRegressed && m.Margin > 0)
 		}
 		means[i] = robust.Stratum[robust.Mean]{Weight: s.Weight, Control: c, Treatment: treated}
 		effective[0], effective[1] = effective[0]+c.EffectiveUnits, effective[1]+treated.EffectiveUnits
@@ -49,6 +48,17 @@ func addRobustTest(t *testSpec, metricMethod method, m experiment.Metric, strata
 		}
 		return r, err
 	}
+}
+
+// adjustMeans applies an adjusted test to the means of a control and a treatment. setsPredicted is for an automatically adjusted guardrail
+// with a margin, whose interval decides its verdict.
+func adjustMeans(c, t robust.Mean, test stats.AdjustedTest, setsPredicted bool) (control, treatment robust.Mean) {
+	c.Explained = max(c.Variance-test.Variances[0], 0)
+	if setsPredicted {
+		c.Predicted, t.Predicted = c.Explained, max(t.Variance-test.Variances[1], 0)
+	}
+	c.Variance, t.Variance, t.Value = test.Variances[0], test.Variances[1], c.Value+test.Difference.Estimate.Value
+	return c, t
 }
 
 // countContributors returns how many units of the smaller arm make up its sum, if the treatment has no effect. Units with large

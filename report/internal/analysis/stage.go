@@ -78,7 +78,11 @@ func (d *Design) ruleAt(spec testSpec, earlier []testSpec) rule {
 	spending.schedule[last], spending.information[last] = float64(spec.stage.number)/PlannedAnalyses, 1
 	for i, previous := range slices.Backward(earlier) {
 		spending.schedule[i] = float64(previous.stage.number) / PlannedAnalyses
-		spending.information[i] = max(min(previous.information/spec.information, spending.information[i+1]-minInformationStep), minInformationStep*float64(i+1))
+		share := previous.information / spec.information
+		if previous.isRegressed != spec.isRegressed { // A plain and an adjusted estimate are less correlated than two estimates of one kind.
+			share *= 1 - max(previous.reduction, spec.reduction)
+		}
+		spending.information[i] = max(min(share, spending.information[i+1]-minInformationStep), minInformationStep*float64(i+1))
 	}
 	return spending
 }

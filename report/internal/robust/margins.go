@@ -42,12 +42,14 @@ func (r Result) AllowForRareLosses(strata []Stratum[Mean], alpha float64) Result
 // weightedMean is the mean of one arm over the strata.
 type weightedMean struct {
 	value, squaredSE float64
+	predicted        float64 // what Mean.Predicted would add to squaredSE
 	inverseUnits     float64 // the inverse of the effective number of units
 }
 
 func (m *weightedMean) add(weight float64, s Mean) {
 	units := float64(s.Units)
 	m.value, m.squaredSE = m.value+weight*s.Value, m.squaredSE+weight*weight*s.Variance/units
+	m.predicted += weight * weight * s.Predicted / units
 	if s.EffectiveUnits > 0 {
 		units = min(units, s.EffectiveUnits)
 	}
@@ -55,9 +57,10 @@ func (m *weightedMean) add(weight float64, s Mean) {
 }
 
 // boundLoss returns the share q of the mean that may be lost, given the bound that the sample's variance yields. If a share q of the
-// units lose their value, the variance per unit grows by q·(1 - q - cv²)·mean², where cv is the coefficient of variation.
+// units lose their value, the variance per unit grows by q·(1 - q - cv²)·mean², where cv is the coefficient of variation. The history
+// does not predict such losses, so an adjusted variance also grows by q times the predicted variance.
 func (m *weightedMean) boundLoss(bound, z float64) float64 {
 	k := z * z * m.inverseUnits
-	b := k - z*z*m.squaredSE/m.value/m.value
+	b := k - z*z*(m.squaredSE-m.predicted)/m.value/m.value
 	return max(bound, (b+math.Sqrt(b*b+4*(1+k)*bound*bound))/(2*(1+k)))
 }

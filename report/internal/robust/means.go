@@ -14,6 +14,7 @@ type Mean struct {
 	Value     float64
 	Variance  float64 // per unit; for a ratio, by the delta method; with CUPED, after the adjustment
 	Explained float64 // the variance per unit that CUPED has removed
+	Predicted float64 // the variance per unit that the history predicts, if AllowForRareLosses should consider that
 
 	// EffectiveUnits is set for a ratio. It is the result of CountEffectiveUnits for the denominator.
 	EffectiveUnits float64
