@@ -357,8 +357,8 @@ bench-pipeline: deps engine s3-server ## as root: measure how much a sink slows 
 	@$(REACHABLE) XPD_BENCH=pipeline PATH="$$PATH:$(TOOLS)" go test -count=1 -v -timeout 1h -run '^TestSpeed_' ./simulation/sinks
 
 .PHONY: bench-stats
-bench-stats: deps engine ## simulate the sample size and the error rate of each statistical test
-	@XPD_BENCH=stats go test -count=1 -v -timeout 1h -run '^Test(Calibration_.*|Rules_controlErrorRate|Plan_typeIErrorWithDelayedOutcomes|KnownEffects)$$' ./report/internal/analysis ./console
+bench-stats: deps engine ## simulate the sample size and the error rate of each statistical test; XPD_TEST_DATA adds a real shop
+	@XPD_BENCH=stats go test -count=1 -v -timeout 1h -run '^Test(Calibration_.*|Retail_.*|Tuning_.*|Rules_controlErrorRate|Plan_typeIErrorWithDelayedOutcomes|KnownEffects)$$' ./report/internal/analysis ./console
 
 .PHONY: bench-tuning
 bench-tuning: deps build ## compare PostgreSQL settings side by side; takes at most 15 minutes; options: ONLY=partial-index ROUNDS=6 EACH=45s

@@ -126,20 +126,22 @@ func TestCalibration_heterogeneityErrorRates(t *testing.T) {
 	calibrationPlan{
 		metrics: []string{"conversion", "mean", "CUPED", "per event", "median"}, data: listBreakdownData(),
 		quick: []string{"mean/many events, 200 units"},
-	}.run(t, func(t *testing.T, m calibratedMetric, method testMethod, p population) {
-		t.Helper()
-		run := func(units []sampledUnit) outcome { return runBreakdown(t, m.Metric, method, units) }
-		p.segments = true
-		common := simulateWith(t, method, p, p.effect, run)
-		p.isUnlike = true
-		none := simulateWith(t, method, p, 0, run)
-		differs := func(o outcome) bool { return o.differs }
-		t.Log(t.Name(), strings.Join([]string{
-			none.checkRate(t, "no effect", experiment.DefaultAlpha, differs),
-			common.checkRate(t, "common effect", experiment.DefaultAlpha, differs),
-			common.describeUntested(),
-		}, ", "))
-	})
+	}.run(t, checkHeterogeneityErrorRates)
+}
+
+func checkHeterogeneityErrorRates(t *testing.T, m calibratedMetric, method testMethod, p population) {
+	t.Helper()
+	run := func(units []sampledUnit) outcome { return runBreakdown(t, m.Metric, method, units) }
+	p.segments = true
+	common := simulateWith(t, method, p, p.effect, run)
+	p.isUnlike = true
+	none := simulateWith(t, method, p, 0, run)
+	differs := func(o outcome) bool { return o.differs }
+	t.Log(t.Name(), strings.Join([]string{
+		none.checkRate(t, "no effect", experiment.DefaultAlpha, differs),
+		common.checkRate(t, "common effect", experiment.DefaultAlpha, differs),
+		common.describeUntested(),
+	}, ", "))
 }
 
 // The effect is 0 in the largest segment, and large in the others. The textbook test is Cochran's Q with the true standard errors.

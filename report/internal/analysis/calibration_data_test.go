@@ -27,6 +27,9 @@ type population struct {
 	isUnlike bool // the second and the third segment have a half and a quarter of the share of active units
 
 	sparesFirstSegment bool // the treatment has no effect in the first segment
+
+	withHistory float64 // the share of the units that have a history for the automatic adjustment
+	loyalty     float64 // the share of those units whose history is related to their later events
 }
 
 // newPopulation returns ordinary data with the traits in a list such as "ties, 50 units".
@@ -50,6 +53,11 @@ func newPopulation(traits string) population {
 			"9:1":           func() { p.treated = 0.9 },
 			"many events":   func() { p.events, p.eventSpread = 8, 1 },
 			"weight change": func() { p.laterHalf = 0.3 },
+			"240 units":     func() { p.units = 240 },
+			"history":       func() { p.withHistory, p.loyalty = 1, 0.7 },
+			"new visitors":  func() { p.withHistory = 0.3 },
+			"loyal":         func() { p.loyalty = 0.98 },
+			"unrelated":     func() { p.loyalty = 0 },
 		}[trait]()
 	}
 	return p
@@ -62,6 +70,8 @@ type sampledUnit struct {
 	values       []int64 // of the events after the exposure
 	visits       int64
 	valuesBefore []int64
+	visitsBefore int64 // above 0 if the unit has a history for the automatic adjustment
+	recent       int64 // the number of valuesBefore in RecentPeriod
 }
 
 // drawUnits returns the units of one experiment, in the order of their exposure.
@@ -98,6 +108,9 @@ func (p population) drawUnits(random *rand.Rand, effect float64) []sampledUnit {
 
 // drawUnit returns a unit whose values are appended to buffer, and the extended buffer.
 func (p population) drawUnit(random *rand.Rand, effect float64, buffer []int64) (sampledUnit, []int64) {
+	if p.withHistory > 0 {
+		return p.drawUnitWithHistory(random, effect, buffer)
+	}
 	reluctance, u := random.Float64(), sampledUnit{visits: 1 + random.Int64N(3)}
 	if reluctance >= p.active*(1+max(effect, 0)) {
 		return u, buffer
@@ -115,6 +128,40 @@ func (p population) drawUnit(random *rand.Rand, effect float64, buffer []int64) 
 	if isReturning := random.Float64() < 0.8; isReturning && reluctance < p.active {
 		u.valuesBefore = drawValues(0)
 	}
+	return u, buffer
+}
+
+// habits determine the events of a unit in one period.
+type habits struct {
+	reluctance, level, events float64
+	visits                    int64
+}
+
+// drawUnitWithHistory is drawUnit for the automatic adjustment. A loyal unit has the same habits before and after its exposure. The
+// history covers a longer period, and does not depend on the effect.
+func (p population) drawUnitWithHistory(random *rand.Rand, effect float64, buffer []int64) (u sampledUnit, _ []int64) {
+	drawHabits := func() habits {
+		return habits{random.Float64(), random.NormFloat64(), p.events * math.Exp(p.eventSpread*random.NormFloat64()), 1 + random.Int64N(3)}
+	}
+	drawEvents := func(h habits, periods, effect float64) (values []int64, visits int64) {
+		if h.reluctance >= p.active*(1+effect) {
+			return nil, h.visits
+		}
+		events := max(1, int(math.Round(h.events*periods)))
+		for range events {
+			buffer = append(buffer, p.valueAt((h.level+random.NormFloat64())/math.Sqrt2, effect))
+		}
+		return buffer[len(buffer)-events:], h.visits + int64(events)
+	}
+	later := drawHabits()
+	if earlier := later; random.Float64() < p.withHistory {
+		if random.Float64() >= p.loyalty {
+			earlier = drawHabits()
+		}
+		u.valuesBefore, u.visitsBefore = drawEvents(earlier, 1+2*random.Float64(), 0)
+		u.recent = random.Int64N(int64(len(u.valuesBefore))+1) / 2
+	}
+	u.values, u.visits = drawEvents(later, 1, effect)
 	return u, buffer
 }
 

@@ -18,34 +18,36 @@ func TestCalibration_guardrailErrorRates(t *testing.T) {
 			"low variance, 24 units", "low variance, 200 units", "low variance, 1:9",
 		},
 		quick: []string{"mean/low variance, 24 units", "conversion/constant, 200 units", "median/50 units", "mean/mostly zeros"},
-	}.run(t, func(t *testing.T, m calibratedMetric, method testMethod, p population) {
-		t.Helper()
-		effect, units := -0.2, 20_000
-		if p.isFlat {
-			effect = p.effect
-		}
-		if isLongCalibration() {
-			units = 100_000
-		}
-		_, lift := computeTrueEffect(m.Metric, p, effect, units)(nil)
-		if lift.Value == 0 {
-			t.Skip("the effect does not move a tied quantile")
-		}
-		// If lower is better, the treatments change places, so that the control has the lower values.
-		check := func(name string, lowerIsBetter bool, margin float64) (outcomes, string) {
-			m.Guardrail, m.LowerIsBetter, m.Margin = true, lowerIsBetter, margin
-			all := simulateWith(t, method, p, effect, func(units []sampledUnit) outcome {
-				for i := 0; lowerIsBetter && i < len(units); i++ {
-					units[i].cell ^= 1
-				}
-				return runExperiment(t, m.Metric, method, units, nil)
-			})
-			return all, all.checkRate(t, name, experiment.DefaultAlpha/2, func(o outcome) bool { return o.isWithinMargin || o.better })
-		}
-		all, fall := check("missed fall", false, -lift.Value)
-		_, rise := check("missed rise", true, 1/(1+lift.Value)-1)
-		t.Logf("%s %s, %s, %s", t.Name(), fall, rise, all.describeUntested())
-	})
+	}.run(t, checkGuardrailErrorRates)
+}
+
+func checkGuardrailErrorRates(t *testing.T, m calibratedMetric, method testMethod, p population) {
+	t.Helper()
+	effect, units := -0.2, 20_000
+	if p.isFlat {
+		effect = p.effect
+	}
+	if isLongCalibration() {
+		units = 100_000
+	}
+	_, lift := computeTrueEffect(m.Metric, p, effect, units)(nil)
+	if lift.Value == 0 {
+		t.Skip("the effect does not move a tied quantile")
+	}
+	// If lower is better, the treatments change places, so that the control has the lower values.
+	check := func(name string, lowerIsBetter bool, margin float64) (outcomes, string) {
+		m.Guardrail, m.LowerIsBetter, m.Margin = true, lowerIsBetter, margin
+		all := simulateWith(t, method, p, effect, func(units []sampledUnit) outcome {
+			for i := 0; lowerIsBetter && i < len(units); i++ {
+				units[i].cell ^= 1
+			}
+			return runExperiment(t, m.Metric, method, units, nil)
+		})
+		return all, all.checkRate(t, name, experiment.DefaultAlpha/2, func(o outcome) bool { return o.isWithinMargin || o.better })
+	}
+	all, fall := check("missed fall", false, -lift.Value)
+	_, rise := check("missed rise", true, 1/(1+lift.Value)-1)
+	t.Logf("%s %s, %s, %s", t.Name(), fall, rise, all.describeUntested())
 }
 
 // With ordinary data and no effect, a guardrail is within its margin as often as a z-test rules out the margin.

@@ -22,6 +22,9 @@ type testMethod struct {
 	configure func(e *experiment.Experiment, units int64)
 	reports   int64   // the number of reports that the user reads, at equal steps of units
 	critical  float64 // the z that is significant at the end, for data that are exactly normal
+
+	isAdjusted  bool // the run has the automatic adjustment
+	experiments int  // if set, the number of experiments to simulate for one case
 }
 
 func listTestMethods() []testMethod {
@@ -29,9 +32,9 @@ func listTestMethods() []testMethod {
 		e.Run.StoppedAt = timeOfUnit(units).Add(30 * 24 * time.Hour)
 	}
 	return []testMethod{
-		{"fixed horizon", func(e *experiment.Experiment, units int64) { stop(e, units); e.FixedHorizon = true }, 1, 1.960},
-		{"planned", func(e *experiment.Experiment, units int64) { stop(e, units); e.PlannedUnits = units }, 1, 2.014},
-		{"always valid", func(e *experiment.Experiment, units int64) { e.ExpectedUnits = units }, 10, 3.035},
+		{name: "fixed horizon", configure: func(e *experiment.Experiment, units int64) { stop(e, units); e.FixedHorizon = true }, reports: 1, critical: 1.960},
+		{name: "planned", configure: func(e *experiment.Experiment, units int64) { stop(e, units); e.PlannedUnits = units }, reports: 1, critical: 2.014},
+		{name: "always valid", configure: func(e *experiment.Experiment, units int64) { e.ExpectedUnits = units }, reports: 10, critical: 3.035},
 	}
 }
 
@@ -49,7 +52,8 @@ type outcome struct {
 	estimate  stats.Number    // the difference at the last analysis
 	bySegment [3]stats.Number // the same difference in each segment
 
-	textbookZ float64 // only for the power of a quantile
+	isAdjusted bool    // the last analysis has an adjusted effect
+	textbookZ  float64 // only for the power of a quantile
 }
 
 // trueEffect returns the effect in the whole population, for the cap that a report states. A nil trueEffect is unknown.
@@ -84,6 +88,8 @@ func (method testMethod) readReports(tb testing.TB, e experiment.Experiment, uni
 	tb.Helper()
 	source, size := newSampleSource(units), int64(len(units))
 	method.configure(&e, size)
+	e.Run.Method.IsAdjusted = method.isAdjusted
+	source.method = e.Run.Method
 	interim, err := ComputeInterimAnalyses(tb.Context(), source, e, Interim{}, e.Run.StoppedAt)
 	if err != nil {
 		tb.Fatal(err)
@@ -147,6 +153,7 @@ func (o *outcome) observe(r content.Report, m content.Metric, truth trueEffect) 
 		o.missedLift = o.missedLift || misses(lift.Interval, trueLift)
 	}
 	o.isTested, o.reason, o.estimate = c.Decided(), c.Untestable, difference.Estimate
+	o.isAdjusted = c.Adjusted != nil
 }
 
 func misses(i stats.Interval, truth stats.Number) bool {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"math"
+	"math/bits"
 	"slices"
 	"strconv"
 	"time"
@@ -18,6 +19,7 @@ type sampleSource struct {
 
 	units  []sampledUnit
 	strata Strata
+	method experiment.RunMethod
 	sorted *[]sampledEvent // the events of the whole experiment by value, once a quantile has needed them
 	all    []sampledUnit   // the units of the whole experiment
 }
@@ -43,6 +45,8 @@ func (sampleSource) IsMissing(experiment.Metric) bool { return false }
 
 func (sampleSource) NeverReceived(context.Context, experiment.Metric) (string, error) { return "", nil }
 
+func (sampleSource) ExplainFilter(context.Context, experiment.Metric) (string, error) { return "", nil }
+
 func (sampleSource) ReceivedSince(context.Context, time.Time, time.Time, time.Time) (bool, error) {
 	return false, nil
 }
@@ -63,7 +67,7 @@ func (s sampleSource) Segments(context.Context, string) ([]Segment, error) {
 func (s sampleSource) OfSegment(_ string, segment Segment) Source {
 	number, _ := strconv.Atoi(segment.Values[0])
 	units := slices.DeleteFunc(slices.Clone(s.units), func(u sampledUnit) bool { return int(u.segment) != number })
-	return sampleSource{units: units, all: units, sorted: new([]sampledEvent), strata: s.strata}
+	return sampleSource{units: units, all: units, sorted: new([]sampledEvent), strata: s.strata, method: s.method}
 }
 
 func (sampleSource) Milestones(_ context.Context, sizes []int64) (out []Milestone, _ error) {
@@ -93,7 +97,15 @@ func (s sampleSource) Mature(ctx context.Context, _ time.Duration) ([]Count, err
 // totalsOf returns a function that gives a unit's value for m, and its denominator or covariate.
 func totalsOf(m experiment.Metric) func(sampledUnit) (value, other int64) {
 	isCount := m.Kind == experiment.MetricCount || m.Kind.Traits().Share
+	choices := map[experiment.Distinction]int64{experiment.DistinctProperty: 60, experiment.DistinctDay: 14}[m.Kind.Traits().Distinct]
 	add := func(values []int64) (sum int64) {
+		if choices > 0 { // An event's value selects its product or its day.
+			var seen uint64
+			for _, v := range values {
+				seen |= 1 << (v % choices)
+			}
+			return int64(bits.OnesCount64(seen))
+		}
 		if isCount {
 			return int64(len(values))
 		}
@@ -140,6 +152,7 @@ func interpolateQuantile(sorted []int64, q float64) float64 {
 func (s sampleSource) Sums(_ context.Context, m experiment.Metric, caps Caps) (rows []SumsRow, _ error) {
 	var cells [2 * CellsPerStratum]struct{ events, converted, others, alone, volume, x, xx, y, yy, xy, paired int64 }
 	totals, limit := totalsOf(m), caps.forCurrency("")
+	histories, usesHistory, isShare := map[int16]*historyTotals{}, UsesHistory(s.method, m), m.Kind.Traits().Share
 	for _, u := range s.units {
 		c := &cells[u.cell]
 		x, y := totals(u)
@@ -156,18 +169,32 @@ func (s sampleSource) Sums(_ context.Context, m experiment.Metric, caps Caps) (r
 		} else if x != 0 {
 			c.alone++
 		}
+		if usesHistory && u.visitsBefore > 0 {
+			if histories[u.cell] == nil {
+				histories[u.cell] = &historyTotals{count: CountCovariates(m)}
+			}
+			if isShare {
+				x = min(x, 1)
+			}
+			histories[u.cell].add(u.computeCovariates(), float64(x), float64(y))
+		}
 	}
 	text := func(n int64) string { return strconv.FormatInt(n, 10) }
 	for i, c := range cells {
-		if c.events+c.others == 0 {
+		history := histories[int16(i)]
+		if c.events+c.others == 0 && history == nil {
 			continue
 		}
 		row := SumsRow{
 			Treatment: int16(i), Counted: c.events, Converted: c.converted, Volume: float64(c.volume), Sum: text(c.x), Squares: text(c.xx),
 			Others: c.others, Alone: c.alone, Other: text(c.y), OtherSquares: text(c.yy), Products: text(c.xy), Paired: text(c.paired),
 		}
-		if m.Steps != nil {
-			row.Currency = new(strconv.Itoa(len(StepsOf(m))))
+		if history != nil {
+			row.History = history.format()
+		}
+		if m.Steps != nil { // The moments belong to the row without a currency.
+			rows = append(rows, SumsRow{Treatment: row.Treatment, History: HistorySums{Moments: row.History.Moments}})
+			row.Currency, row.History.Moments = new(strconv.Itoa(len(StepsOf(m)))), nil
 		}
 		rows = append(rows, row)
 	}

@@ -14,7 +14,7 @@ func TestAlwaysValid_firstUnits(t *testing.T) {
 	for units := int64(1); units < 5; units++ {
 		control, treatment := sums{summary: stats.Summary{N: units}}, sums{converted: 1, summary: stats.Summary{N: units}}
 		test := func(alpha float64) (*content.Comparison, error) { return compareRates(control, treatment, alpha) }
-		c, err := NewDesign(experiment.Experiment{}, nil).runComparison(testSpec{test: test, units: 2 * units})
+		c, err := NewDesign(newTwoArmExperiment(experiment.Metric{}), nil).runComparison(testSpec{test: test, units: 2 * units})
 		if err != nil || c.Watched == nil || c.Watched.Difference.Low > 0 {
 			t.Errorf("%d units each: %+v, %v", units, c, err)
 		}
