@@ -48,6 +48,9 @@ func listCalibratedMetrics() []calibratedMetric {
 		{metric{Key: "capped ratio", Kind: sales, Event: order, Per: order, Cap: new(30_000.0)}, 0.13, nil},
 		{metric{Key: "median", Kind: quantile, Event: "load", Quantile: 0.5}, 0.16, []string{"ties", "ties, weight change", "many events, 50 units"}},
 		{metric{Key: "p95", Kind: quantile, Event: "load", Quantile: 0.95}, 0.28, []string{"zero values"}},
+		{metric{Key: "order quantile", Kind: experiment.MetricOrderQuantile, Event: order, Quantile: 0.75}, 0.18, nil},
+		{metric{Key: "distinct", Kind: experiment.MetricDistinct, Event: "view", Property: "product"}, 0.22, nil},
+		{metric{Key: "active days", Kind: experiment.MetricActiveDays, Event: "visit"}, 0.22, []string{"many events, 50 units"}},
 	}
 }
 
@@ -55,6 +58,9 @@ func listCalibratedMetrics() []calibratedMetric {
 func listAwkwardData(m calibratedMetric) []string {
 	if slices.Contains([]string{"retention", "funnel", "sales", "discounts"}, m.Key) { // Their sums are like those of conversion and mean.
 		return []string{"50 units", "mostly zeros, 1:9, weight change"}
+	}
+	if slices.Contains([]string{"order quantile", "distinct", "active days"}, m.Key) { // Their sums are like those of median and count.
+		return []string{"ordinary", "many events, 50 units", "many events, 1:9", "mostly zeros, 1:9, weight change"}
 	}
 	all := []string{
 		"ordinary", "ties", "mostly zeros", "zero values", "heavy tails", "50 units", "1:9", "many events",
@@ -69,13 +75,16 @@ func listAwkwardData(m calibratedMetric) []string {
 // ignores reports whether the traits concern the values of events, which m does not read.
 func (m calibratedMetric) ignores(traits string) bool {
 	isAboutValues := slices.ContainsFunc([]string{"ties", "heavy tails", "zero values", "low variance"}, func(trait string) bool { return strings.Contains(traits, trait) })
-	return isAboutValues && (m.Kind.Traits().Share || m.Kind == experiment.MetricCount)
+	return isAboutValues && (m.Kind.Traits().Share || m.Kind == experiment.MetricCount || m.Kind.Traits().Distinct != 0)
 }
 
 func isLongCalibration() bool { return os.Getenv("XPD_BENCH") == "stats" }
 
 // countExperiments returns how many experiments to simulate for one case. Methods with several analyses take longer.
 func countExperiments(method testMethod) int {
+	if method.experiments > 0 {
+		return method.experiments
+	}
 	once, repeatedly := 300, 30
 	if isLongCalibration() {
 		once, repeatedly = 1000, 100
@@ -199,6 +208,7 @@ func checkErrorRates(t *testing.T, m experiment.Metric, method testMethod, p pop
 		different.checkRate(t, "missed difference", alpha, func(o outcome) bool { return o.missedDifference }),
 		different.checkRate(t, "missed lift", alpha, func(o outcome) bool { return o.missedLift }),
 		same.describeUntested(),
+		fmt.Sprintf("adjusted %.1f", 100*same.count(func(o outcome) bool { return o.isAdjusted })/float64(len(same))),
 	}, ", "))
 }
 
@@ -246,8 +256,10 @@ func constantUnit(m experiment.Metric, cell int16, isHigh bool) sampledUnit {
 	switch {
 	case m.Kind.Traits().Share && !isHigh:
 		u.values = nil
-	case m.Kind == experiment.MetricCount && isHigh:
-		u.values = make([]int64, 30)
+	case (m.Kind == experiment.MetricCount || m.Kind.Traits().Distinct != 0) && isHigh:
+		for v := int64(2); v <= 30; v++ {
+			u.values = append(u.values, v)
+		}
 	case isHigh:
 		u.values[0] = 30
 	}
@@ -271,7 +283,7 @@ type calibrationPlan struct {
 	isPower bool     // the quick version has too few experiments with the sequential methods to measure the power
 }
 
-// run calls check for each case and test method.
+// run calls check for each case and test method. Data with a history get the automatic adjustment.
 func (plan calibrationPlan) run(t *testing.T, check func(t *testing.T, m calibratedMetric, method testMethod, p population)) {
 	t.Helper()
 	for _, m := range listCalibratedMetrics() {
@@ -286,7 +298,9 @@ func (plan calibrationPlan) run(t *testing.T, check func(t *testing.T, m calibra
 				}
 				t.Run(name+"/"+method.name, func(t *testing.T) {
 					t.Parallel()
-					check(t, m, method, newPopulation(traits))
+					p := newPopulation(traits)
+					method.isAdjusted = p.withHistory > 0
+					check(t, m, method, p)
 				})
 			}
 		}
