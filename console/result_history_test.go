@@ -75,8 +75,9 @@ func TestResult_dateRangeAndAbsoluteDifferences(t *testing.T) {
 	day := daysAgo(2).Format(time.DateOnly)
 	ranged := page + "&" + url.Values{"from": {day}, "through": {day}}.Encode()
 	checkContains(t, s.readPageText(ranged), "No verdict", "30 of 300", "60 of 300", "+100 %", "exploratory")
-	if file := strings.Join(s.downloadCSV(t, ranged+"&difference=absolute&download=result.csv")[2], ","); !strings.Contains(file, "exploratory,10,") {
-		t.Errorf("the download has %s, want an exploratory difference of 10 points", file)
+	if file := strings.Join(s.downloadCSV(t, ranged+"&difference=absolute&download=result.csv")[2], ","); !strings.Contains(file, "exploratory,10,") ||
+		!strings.Contains(file, "first exposed at or after "+day) {
+		t.Errorf("the download has %s, want an exploratory difference of 10 points, and the date range", file)
 	}
 	checkContains(t, s.readPageText(page+"&from="+day+"&through=2020-01-01"), "Enter a date that is not before the first day.")
 

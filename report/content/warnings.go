@@ -17,13 +17,7 @@ func Warn(r Report) []string {
 	if r.VerdictChange != nil {
 		out = slices.Insert(out, 0, r.VerdictChange.warning())
 	}
-	if r.MissingHistory != nil {
-		out = append(out, "The adjustment for behavior before exposure lacks some events, so the effects can differ from the run's final result: "+
-			r.MissingHistory.Describe()+".")
-	}
-	for _, o := range r.OtherUnitTypes {
-		out = append(out, o.warning())
-	}
+	out = append(out, r.UncountedEventWarnings()...)
 	var unsigned, outOfRange []string
 	for _, m := range r.Metrics {
 		if m.UnmatchedFilter != "" {
@@ -91,4 +85,16 @@ func (m Metric) unsignedParts() (parts []string) {
 		parts = append(parts, "some of "+m.Metric+" in "+moreCurrencies(others))
 	}
 	return parts
+}
+
+// UncountedEventWarnings describes MissingHistory and OtherUnitTypes.
+func (r Report) UncountedEventWarnings() (warnings []string) {
+	if r.MissingHistory != nil {
+		warnings = append(warnings, "The adjustment for behavior before exposure lacks some events, so the effects can differ from the run's final result: "+
+			r.MissingHistory.Describe()+".")
+	}
+	for _, o := range r.OtherUnitTypes {
+		warnings = append(warnings, o.warning())
+	}
+	return warnings
 }

@@ -16,7 +16,7 @@ type MissingEvents []string
 
 // FindMissingInReport returns the warnings that a download of r must repeat.
 func FindMissingInReport(r content.Report) MissingEvents {
-	warnings := r.Missing.Warnings()
+	warnings := append(r.Missing.Warnings(), r.UncountedEventWarnings()...)
 	if r.SRM.Mismatch || strings.HasPrefix(r.Answer, "Unreliable result: ") {
 		bias, _, _ := strings.Cut(r.Answer, ". ")
 		warnings = append(warnings, bias+".")
@@ -50,7 +50,7 @@ var missingMonthsPattern = regexp.MustCompile(`events of \d{4}-\d{2}`)
 // FindMissingInSeries returns the warnings that a download of s must repeat.
 func FindMissingInSeries(s content.Series) (warnings MissingEvents) {
 	for _, problem := range s.Problems {
-		if missingMonthsPattern.MatchString(problem) {
+		if missingMonthsPattern.MatchString(problem) || strings.Contains(problem, "counts several times") {
 			warnings = append(warnings, display.Sentence(problem))
 		}
 	}
