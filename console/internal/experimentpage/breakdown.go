@@ -133,7 +133,8 @@ func (p *breakdownPage) fill(r content.Report, unit, metricKey string) {
 		p.Metric.Notes = []string{"This breakdown excludes sales in other currencies."}
 	}
 	scale := commonScale(r, overall, parts)
-	scale.Relative, p.Metric.Absolute = scale.Relative && !p.Absolute, p.Absolute
+	scale.Relative = scale.Relative && !p.Absolute
+	p.Metric.Absolute = !scale.Relative
 	var effects []figure.Effect
 	for _, part := range parts {
 		rows, partEffects := results.Rows(r, part.metrics[0], scale, unit)
