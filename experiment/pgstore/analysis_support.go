@@ -51,7 +51,7 @@ func findFormat6Field(m experiment.Metric) string {
 		return filters[0].Field
 	case m.Property != "":
 		return "property"
-	case m.Kind == experiment.MetricOrderQuantile || m.Kind == experiment.MetricActiveDays:
+	case m.Kind.Traits().Quantile && m.Kind.Traits().Money, m.Kind.Traits().Distinct != 0:
 		return "kind"
 	}
 	return ""

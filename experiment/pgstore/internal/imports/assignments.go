@@ -342,7 +342,8 @@ const (
 	// correctAssignedAtSQL replaces the default time or a later time. Merged identities are not corrected, because their earliest
 	// assignment determines their treatment.
 	correctAssignedAtSQL = `
-UPDATE assignment a SET assigned_at = i.at
+UPDATE assignment a SET assigned_at = i.at,
+    attributes = CASE WHEN i.at > a.assigned_at - interval '1 minute' THEN a.attributes END -- The treatment may have changed later values.
 FROM ` + earliestRowsSQL + `
 WHERE a.unit_key = i.unit_key AND a.run_id = $1 AND a.treatment = i.treatment AND (a.assigned_at > i.at OR a.assigned_at = $2 AND i.at IS NOT NULL)
     AND NOT EXISTS (SELECT FROM alias m WHERE m.unit_key = a.unit_key)`
