@@ -184,7 +184,7 @@ func (r *request) computeHere(ctx context.Context) (value any, origin Origin, er
 	}
 	isLater, isRepeat := c.tracker.started.Before(r.arrived), c.tracker.expectsRepeat.Load()
 	if err := r.await(ctx, c.done, c.tracker.progress); err != nil {
-		if r.wait.Recompute && !isLater {
+		if r.wait.Recompute && !r.wait.OnlyNew && !isLater { // Only a client repeats its request.
 			c.tracker.expectsRepeat.Store(true)
 		}
 		return nil, Origin{}, err
