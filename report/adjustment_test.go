@@ -113,6 +113,60 @@ func TestAdjustment_usesOnlyTheHistoryThatIsKept(t *testing.T) {
 	}
 }
 
+// An effect of the treatment that has only a date precedes the exposure. The first total of an old order may be removed before its correction.
+func TestAdjustment_ignoresEventsOutsideTheHistory(t *testing.T) {
+	t.Parallel()
+	runOnBothEngines(t, nil, func(s *story) {
+		today := s.now().Truncate(day)
+		s.simulateRegulars()
+		total := func(at time.Time) (events []experiment.Event) {
+			for _, id := range units("b1-", 110)[90:] {
+				e := purchase(id, at, 500, "EUR")
+				e.Order = "old-" + id
+				events = append(events, e)
+			}
+			return events
+		}
+		s.importEvents(s.t, total(today.Add(-80*day))...)
+		want := s.expectAdjusted(nil)
+		s.importEvents(s.t, total(today.Add(-120*day))...)
+		s.recordPurchases(today.Add(-time.Hour), units("b1-", 110)[80:]...)
+		s.expectAdjusted(want)
+	})
+}
+
+// A large customer outside the control must not make the control's variance look predictable.
+func TestAdjustment_plansWithTheReductionOfTheControl(t *testing.T) {
+	t.Parallel()
+	s := newStory(t, func(d *experiment.Definition) {
+		d.Metrics = []experiment.Metric{{Key: "sales", Kind: experiment.MetricSales, Event: experiment.EventPurchase}}
+	})
+	a, b := s.exposeNewUnits("a", 400), s.exposeNewUnits("b", 400)
+	for _, id := range append(a[:300:300], b[:300]...) {
+		s.importEvents(t, purchase(id, s.now(), 100, "EUR"))
+	}
+	s.importEvents(t, purchase(b[399], s.now().Add(-5*day), 2000, "EUR"), purchase(b[399], s.now(), 2000, "EUR"))
+	s.advanceClock(time.Hour)
+	adjusted := s.expectAdjusted(nil)
+	plan := testkit.Must(s.Power(t.Context(), content.PowerQuery{Experiment: "button", Lift: 0.05, UnitsPerDay: 1000}))(t)
+	// The control has the mean 75 and the variance 1,880, so the textbook formula gives 2 × 7.849 × 2 × 1,880 / 3.75² units.
+	if units := *plan.Plan.FixedHorizon.Units; adjusted.Reduction.Value < 0.5 || units < 4150 || units > 4250 {
+		t.Errorf("the plan has %d units, want about 4,197; the adjustment removes %v of the variance", units, adjusted.Reduction)
+	}
+}
+
+func TestAdjustment_losesAtMostTheWholeRate(t *testing.T) {
+	t.Parallel()
+	s := newStory(t, nil)
+	a, b := s.exposeNewUnits("a", 300), s.exposeNewUnits("b", 300)
+	s.recordPurchases(s.now().Add(-5*day), append(a[:100:100], b[:130]...)...)
+	s.recordPurchases(s.now(), a[:100]...)
+	s.advanceClock(time.Hour)
+	if lift := s.expectAdjusted(nil).Lift.Estimate.Value; lift != -1 {
+		t.Errorf("a treatment without buyers has the lift %g, want -1", lift)
+	}
+}
+
 func TestAdjustment_ofInterimAnalyses(t *testing.T) {
 	t.Parallel()
 	runOnBothEngines(t, withPlan(400), func(s *story) {
@@ -153,8 +207,8 @@ func TestAdjustment_leavesEarlierRunsAndShortensPlans(t *testing.T) {
 	q := content.PowerQuery{Experiment: "button", Lift: 0.05, UnitsPerDay: 1000}
 	without, with := testkit.Must(skipping.Power(t.Context(), q))(t), testkit.Must(s.Power(t.Context(), q))(t)
 	share := float64(*with.Plan.FixedHorizon.Units) / float64(*without.Plan.FixedHorizon.Units)
-	if math.Abs(1-share-adjusted.Reduction.Value) > 0.01 || !strings.Contains(fmt.Sprint(with.Notes), "includes the automatic adjustment") {
-		t.Errorf("the plan needs %.3f of the units, but the adjustment removes %v of the variance; the notes are %q", share, adjusted.Reduction, with.Notes)
+	if math.Abs(1-share-adjusted.ControlReduction.Value) > 0.01 || !strings.Contains(fmt.Sprint(with.Notes), "includes the automatic adjustment") {
+		t.Errorf("the plan needs %.3f of the units, but the adjustment removes %v of the variance; the notes are %q", share, adjusted.ControlReduction, with.Notes)
 	}
 }
 
@@ -177,6 +231,12 @@ func TestReport_warnsOfEventsOfAnotherUnitType(t *testing.T) {
 	}
 	expectTypes(`[{"event":"purchase","unit_type":"company","expected":"user","share":1}]`)
 	s.expectReport("0/20 0/20", `100 % of the events "purchase" name a unit of the type company, but the experiment compares units of the type user`)
+	if h := testkit.Must(s.History(t.Context(), "button", content.HistoryQuery{}))(t); !strings.Contains(fmt.Sprint(h.Warnings), "of the type company") {
+		t.Errorf("the daily history has the warnings %q", h.Warnings)
+	}
 	s.recordPurchases(s.now(), units("a1-", 12)...) // The application now sends each purchase for both units.
 	expectTypes("null")
+	if series := testkit.Must(s.Series(t.Context(), content.SeriesQuery{}))(t); !strings.Contains(fmt.Sprint(series.Problems), "the unit types company, user") {
+		t.Errorf("the series of all units has the problems %q", series.Problems)
+	}
 }

@@ -3,6 +3,7 @@ package report
 import (
 	"context"
 	"errors"
+	"slices"
 	"strings"
 	"time"
 
@@ -56,12 +57,26 @@ func (c coverage) findMissingHistory(ctx context.Context, req reportRequest) (mi
 	return missing, err
 }
 
+// warnOfUncountedEvents returns the result of content.Report.UncountedEventWarnings, without computing the report.
+func (c coverage) warnOfUncountedEvents(ctx context.Context, req reportRequest) ([]string, error) {
+	var r content.Report
+	first, err := req.events.FirstExposure(ctx)
+	if err == nil {
+		r.MissingHistory, err = c.findMissingHistory(ctx, req)
+	}
+	if err == nil {
+		r.OtherUnitTypes, err = req.events.FindOtherUnitTypes(ctx, req.e, first)
+	}
+	return r.UncountedEventWarnings(), err
+}
+
 // checkBreakdown describes when the breakdown's property became known. A unit's value can come from any earlier event, so all
 // earlier gaps concern the units that have no value before their exposure.
 func (c coverage) checkBreakdown(ctx context.Context, req reportRequest, exposed int64) (*content.Breakdown, error) {
 	b, err := req.events.CheckBreakdown(ctx, req.e, req.settings.By, exposed)
 	earlier := c.gaps.Within(time.Time{}, req.events.Horizon)
-	if err == nil && len(earlier) > 0 && b.Known-b.AfterExposure < b.Units && !strings.HasPrefix(b.Property, content.ExperimentPrefix) {
+	readsEvents := func(dimension string) bool { return !strings.HasPrefix(dimension, content.ExperimentPrefix) }
+	if err == nil && len(earlier) > 0 && b.Known-b.AfterExposure < b.Units && slices.ContainsFunc(content.SplitDimensions(b.Property), readsEvents) {
 		b.Missing = new(earlier.Summarize())
 	}
 	return b, err

@@ -81,7 +81,11 @@ func (r *reading) buildHistory(ctx context.Context, e experiment.Experiment, q c
 		if err := covered.final.RefuseRawRequest(history.Missing, "experiment", "has a report, but no daily history"); err != nil {
 			return err
 		}
-		out.GeneratedAt, out.Warnings = r.now.UTC(), history.Missing.Warnings()
+		uncounted, err := covered.warnOfUncountedEvents(ctx, reportRequest{e: e, events: s})
+		if err != nil {
+			return err
+		}
+		out.GeneratedAt, out.Warnings = r.now.UTC(), append(history.Missing.Warnings(), uncounted...)
 		return fillHistory(ctx, s, e, history, c, &out)
 	})
 	if err != nil {
@@ -120,7 +124,8 @@ func fillHistory(ctx context.Context, s eventsql.Scope, e experiment.Experiment,
 	if err != nil {
 		return err
 	}
-	history.Design, history.Source = analysis.NewDesign(e, weights), s.Stratified(analysis.StrataOf(e, weights))
+	s = s.Stratified(analysis.StrataOf(e, weights))
+	history.Design, history.Source = analysis.NewDesign(e, weights), s
 	if err := history.Fill(ctx, days, c.midnights(days), out); err != nil {
 		return err
 	}

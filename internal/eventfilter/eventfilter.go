@@ -5,6 +5,7 @@ package eventfilter
 import (
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -32,6 +33,7 @@ const (
 	Or      Operator = "OR"
 	Not     Operator = "NOT"
 	Present Operator = "present"
+	IsTrue  Operator = "true" // A value that is not a boolean is like a missing value.
 	OneOf   Operator = "one of"
 	Below   Operator = "<"
 	AtMost  Operator = "<="
@@ -73,7 +75,7 @@ func Parse(rule string) (*Filter, error) {
 	if found := problems.GetErrors(); len(found) > 0 {
 		return nil, fmt.Errorf("line %d, column %d: the rule has a syntax error", found[0].Location.Line(), found[0].Location.Column()+1)
 	}
-	f, err := converter{tree.SourceInfo()}.convert(tree.Expr())
+	f, err := converter{tree.SourceInfo(), []rune(rule)}.convert(tree.Expr())
 	if err != nil {
 		return nil, err
 	}
@@ -88,11 +90,14 @@ func Parse(rule string) (*Filter, error) {
 }
 
 // converter turns CEL's syntax tree into a Filter.
-type converter struct{ info *ast.SourceInfo }
+type converter struct {
+	info *ast.SourceInfo
+	rule []rune
+}
 
 func (c converter) convert(e ast.Expr) (*Filter, error) {
 	if name, ok := propertyName(e); ok { // The property is a boolean.
-		return &Filter{Operator: OneOf, Property: name, Texts: []string{"true"}}, nil
+		return &Filter{Operator: IsTrue, Property: name}, nil
 	}
 	if literal(e) == true {
 		return &Filter{Operator: And}, nil
@@ -168,12 +173,24 @@ func (c converter) oneOf(name string, constants ...ast.Expr) (*Filter, error) {
 		if value == nil {
 			return nil, c.fail(e, `a filter can compare a property only with a string in quotes, a number, true or false, as in device == "mobile"`)
 		}
-		if text := property.Format(value); !slices.Contains(f.Texts, text) {
+		text := property.Format(value)
+		if written := c.findNumber(e); written != "" && written != strings.TrimPrefix(text, "-") { // It may be a version or a postal code.
+			return nil, c.fail(e, fmt.Sprintf("%s is read as the number %s: write %[2]s for the number, or %[1]q for a text", written, strings.TrimPrefix(text, "-")))
+		}
+		if !slices.Contains(f.Texts, text) {
 			f.Texts = append(f.Texts, text)
 		}
 	}
 	return f, nil
 }
+
+// findNumber returns the literal e as the rule has it, without its sign. The result is empty if e is not a number.
+func (c converter) findNumber(e ast.Expr) string {
+	at, _ := c.info.GetOffsetRange(e.ID())
+	return numberPattern.FindString(strings.TrimLeft(string(c.rule[at.Start:]), "- \t\r\n"))
+}
+
+var numberPattern = regexp.MustCompile(`^[0-9.][0-9a-zA-Z.]*`)
 
 // literal returns the string, int64, float64 or boolean that e states, or nil. No stored text has the character NUL.
 func literal(e ast.Expr) any {

@@ -39,6 +39,8 @@ func TestParse_refusesOtherPartsOfTheLanguage(t *testing.T) {
 		`device != null`:                  needsConstant,
 		`device == "\x00"`:                needsConstant,
 		`plan in ["pro", team]`:           needsConstant,
+		`a == "é" || app == 2.10`:         `write 2.1 for the number, or "2.10" for a text`,
+		`zip in [10115, 01067]`:           `"01067" for a text`,
 		`"2.10" < app`:                    "can use > only with a number",
 		strings.Repeat("a || ", 16) + "a": "at most 16 conditions",
 		"a in [" + strings.Join(numbers, ", ") + "]": "200 values",
@@ -95,6 +97,8 @@ func evaluate(f *eventfilter.Filter, properties map[string]any) int {
 		return truthOf(isPresent)
 	case !isPresent:
 		return unknown
+	case op == eventfilter.IsTrue:
+		return map[any]int{true: 1, false: -1}[value]
 	case op == eventfilter.OneOf:
 		return truthOf(slices.Contains(f.Texts, property.Format(value)))
 	}
@@ -114,9 +118,13 @@ func (g generator) drawProperties() map[string]any {
 
 func (g generator) drawRule(depth int) string {
 	name := func(name string) string { return pick(g, name, "attributes."+name, `attributes["`+name+`"]`) }
-	number := func() string { return pick(g, "-2", "0", "-0.0", "1.50", "50", "5e1") }
 	text := func() string { return pick(g, `""`, `'pro'`, `"Pro"`, `"it's"`) }
 	equality, comparison := pick(g, " == ", " != "), pick(g, " == ", " != ", " < ", " <= ", " > ", " >= ")
+	numbers := []string{"-2", "0", "1.5", "50"}
+	if strings.ContainsAny(comparison, "<>") {
+		numbers = append(numbers, "-0.0", "1.50", "5e1")
+	}
+	number := func() string { return pick(g, numbers...) }
 	switch n := g.IntN(4); {
 	case depth > 0 && n == 0:
 		return "!(" + g.drawRule(depth-1) + ")"
@@ -124,7 +132,7 @@ func (g generator) drawRule(depth int) string {
 		return fmt.Sprintf(pick(g, "%s && %s", "%s || %s", "(%s) && (%s)"), g.drawRule(depth-1), g.drawRule(depth-1))
 	}
 	return pick(g,
-		name("price")+comparison+number(), number()+comparison+name("price"), name("price")+pick(g, " in [0, 50]", " in [1.5, -2.0]"),
+		name("price")+comparison+number(), number()+comparison+name("price"), name("price")+pick(g, " in [0, 50]", " in [1.5, -2]"),
 		name("plan")+equality+text(), name("plan")+" in ["+text()+", "+text()+"]",
 		pick(g, "", "!")+name("gift"), name("gift")+equality+pick(g, "true", "false"), pick(g, `"price" in attributes`, `"gift" in attributes`, "true"))
 }

@@ -11,7 +11,7 @@ const (
 	historyPeriod = 90 * day
 	recentPeriod  = 14 * day
 
-	minContributors = 30
+	neededContributors = 30
 )
 
 // Effect is a treatment's difference from the control after the automatic adjustment.
@@ -175,7 +175,7 @@ func (m Metric) hasEnoughContributors(pairs []pair) bool {
 		contributors, others = contributors+units*smaller/n, others+(1-units/n)*smaller
 		converted += float64(m.summarize(both).Converted) * smaller / n
 	}
-	return min(contributors, converted) >= minContributors && (!m.isRate() || others >= minContributors)
+	return min(contributors, converted) >= neededContributors && (!m.isRate() || others >= neededContributors)
 }
 
 // compareAdjusted combines the strata. The unadjusted test of a rate uses each stratum's pooled rate, so the stratum's reduction applies to

@@ -6,7 +6,7 @@ func (o Order) resolve(version Version, scope Scope) []Event {
 	if version.Status != Paid || !scope.includes(version.PlacedAt) {
 		return nil
 	}
-	net := Event{At: version.PlacedAt, User: version.Buyer, Type: Purchase, Properties: version.Properties, Amounts: version.Amounts}
+	net := Event{At: version.PlacedAt, User: version.Buyer, Type: Purchase, Properties: version.Properties, Amounts: version.Amounts, ordered: version.Amounts}
 	var foreign []Event
 	for _, r := range o.Refunds {
 		switch {

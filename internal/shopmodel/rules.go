@@ -1,7 +1,9 @@
 package shopmodel
 
 import (
+	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -35,6 +37,13 @@ func Is(name string, values ...any) Rule {
 			return Unknown
 		}
 		return truthOf(slices.ContainsFunc(values, func(v any) bool { return fmt.Sprint(v) == fmt.Sprint(value) }))
+	}
+}
+
+// Boolean tests a boolean property.
+func Boolean(name string) Rule {
+	return func(p Properties, _ Truth) Truth {
+		return map[string]Truth{"true": True, "false": False}[fmt.Sprint(p[name])]
 	}
 }
 
@@ -92,9 +101,23 @@ func (p Properties) parseNumber(name string) *float64 {
 	return &number
 }
 
+// withFields returns the properties of an event, and the fields that a rule can read.
+func (e Event) withFields() Properties {
+	all := Properties{}
+	if order := cmp.Or(e.ordered, e.Amounts); e.Type == Purchase && order.Total < 0 { // a refund without an order
+		all["currency"] = order.Currency
+	} else if e.Type == Purchase {
+		all = Properties{"items_total": order.Total, "discounts": order.Discounts, "currency": order.Currency}
+	} else if e.Value != nil {
+		all["value"] = strconv.FormatFloat(*e.Value, 'f', -1, 64)
+	}
+	maps.Copy(all, e.Properties)
+	return all
+}
+
 // satisfies reports whether one of the metric's filters is true for an event. An empty filter selects all events.
 func (m Metric) satisfies(filter string, e Event) bool {
-	return filter == "" || m.Rules[filter](e.Properties, False) == True
+	return filter == "" || m.Rules[filter](e.withFields(), False) == True
 }
 
 // evaluateOwnFilters returns the conjunction of Where and Filter.
@@ -104,7 +127,11 @@ func (m Metric) evaluateOwnFilters(e Event, absent Truth) Truth {
 		result = min(result, Is(name, value)(e.Properties, absent))
 	}
 	if m.Filter != "" {
-		result = min(result, m.Rules[m.Filter](e.Properties, absent))
+		visible := e.Properties
+		if e.Type == m.Event { // The fields of a denominator's events mean something else.
+			visible = e.withFields()
+		}
+		result = min(result, m.Rules[m.Filter](visible, absent))
 	}
 	return result
 }

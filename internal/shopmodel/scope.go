@@ -24,7 +24,7 @@ type Unit struct {
 	ExposedAt time.Time
 	Events    []Event // up to the cut-off, oldest first; each order is one purchase, net of its refunds
 	Earlier   []Event // like Events, but with the exposure as the cut-off, and only for the ID of that exposure
-	History   []Event // like Earlier, but the cut-off precedes the exposure by the tolerance, and by at least a minute
+	History   []Event // like Earlier, but the cut-off precedes the exposure by the tolerance, and by at least a day
 
 	Stratum        int
 	Attributes     Properties // kept with the assignment
@@ -75,7 +75,7 @@ func (s Story) describeUnit(person string, first Exposure, exposures []Exposure,
 	u := Unit{
 		Treatment: first.Treatment, ExposedAt: first.At, Stratum: first.Stratum, Events: s.listEvents(person, scope, people),
 		Earlier:     listOwnEvents(Scope{Now: scope.Now, Stop: first.At}),
-		History:     listOwnEvents(Scope{Now: scope.Now, To: first.At.Add(-max(scope.Tolerance, time.Minute))}),
+		History:     listOwnEvents(Scope{Now: scope.Now, To: first.At.Add(-max(scope.Tolerance, day))}),
 		IsReturning: s.wasActiveBefore(first.User, first.At.Add(-day)),
 	}
 	if _, isErased := people.erasedAt[person]; !isErased {

@@ -65,6 +65,7 @@ type Event struct {
 	IsUnsigned bool // A browser without a signed user token sent the event.
 	Amounts
 
+	ordered  Amounts // of the order's version, before refunds
 	refunded Amounts // the refunds that Amounts includes, if the event stands for an order
 }
 

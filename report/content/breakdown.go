@@ -41,7 +41,7 @@ func (b *Breakdown) describeBias() string {
 	}
 	if isEarly := b.AfterExposure == 0 || 10*b.AfterExposure < b.Known; isEarly && !b.IsUneven {
 		return ""
-	} else if key, isExperiment := strings.CutPrefix(b.Property, ExperimentPrefix); isExperiment {
+	} else if key, isExperiment := strings.CutPrefix(b.Property, ExperimentPrefix); isExperiment && !strings.Contains(key, ",") {
 		return b.describeLateEnrollment(key)
 	} else if isEarly {
 		return fmt.Sprintf("The values of the property %s differ between the treatments, so the comparisons within segments may be biased. "+

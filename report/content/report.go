@@ -373,6 +373,8 @@ type Adjusted struct {
 	Reduction  figure.Number `json:"variance_reduction"` // The share by which the variance of the difference was reduced.
 
 	UnitsSaved int64 `json:"units_saved,omitempty"` // The number of further units that an unadjusted comparison would need to be as precise.
+	// The share by which the automatic adjustment reduces the variance of the control alone. The sample size calculator uses this share.
+	ControlReduction figure.Number `json:"control_variance_reduction,omitzero"`
 }
 
 // Watched holds the always-valid (sequential) intervals and p-value. They refer to the adjusted effect, if there is

@@ -16,6 +16,10 @@ import (
 const (
 	HistoryPeriod = 90 * 24 * time.Hour
 	RecentPeriod  = 14 * 24 * time.Hour
+
+	// HistoryGap is left out before the exposure. An effect of the treatment can have a time in that period, if the event has only a date
+	// or the wrong time zone. The adjustment would subtract that effect.
+	HistoryGap = 24 * time.Hour
 )
 
 // UsesHistory reports whether a run adjusts m automatically. A metric with baseline_days has the CUPED method instead.
@@ -150,6 +154,19 @@ func (f method) testRegressed(control, treatment sums, alpha float64) stats.Adju
 		out.Lift = effect(difference/math.Abs(c.Value), (squaredError+2*share*a.SquaredError+share*share*varianceC.Value/unitsC)/(c.Value*c.Value))
 	}
 	return out
+}
+
+// measureReduction returns the share of one treatment's variance that regress has removed.
+func measureReduction(metricMethod method, byStratum []map[int16]sums, treatment int16) figure.Number {
+	var plain, adjusted float64
+	for _, byTreatment := range byStratum {
+		s := byTreatment[treatment]
+		if _, variance := metricMethod.value(s); s.adjustment != nil && variance.Defined {
+			units := float64(metricMethod.units(s))
+			plain, adjusted = plain+variance.Value*units, adjusted+s.adjustment.SquaredError*units*units
+		}
+	}
+	return figure.Of(1 - adjusted/plain)
 }
 
 // countSavedUnits returns how many more units an unadjusted comparison would need for the same precision.

@@ -91,7 +91,7 @@ func (d *Design) compare(metricMethod method, m experiment.Metric, arms []Arm, b
 			spec = comparePooled(metricMethod, m, arms, pooled, arms[control], t)
 		}
 		spec.versus = func(other int) testSpec { return comparePair(metricMethod, m, arms[other], t, pooled, byStratum) }
-		spec.factorial = factorial
+		spec.factorial, spec.controlReduction = factorial, measureReduction(metricMethod, byStratum, arms[control].No)
 		var err error
 		if results[i].Comparison, err = d.runComparison(spec); err != nil {
 			return nil, fmt.Errorf("compare treatment %q: %w", t.Key, err)
@@ -175,7 +175,7 @@ func (d *Design) runComparison(spec testSpec) (*content.Comparison, error) {
 		spec.reduction = c.Adjusted.Reduction.Value
 	}
 	if d.tests[c] = spec; c.Adjusted != nil {
-		c.Adjusted.UnitsSaved = countSavedUnits(spec.units, c.Adjusted.Reduction)
+		c.Adjusted.UnitsSaved, c.Adjusted.ControlReduction = countSavedUnits(spec.units, c.Adjusted.Reduction), spec.controlReduction
 	}
 	p := c.NominalP()
 	if !p.Defined || spec.units == 0 {

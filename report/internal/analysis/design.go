@@ -28,19 +28,20 @@ func NewDesign(e experiment.Experiment, weights []Weight) *Design {
 
 // testSpec records how a comparison was computed, so that the test can be repeated at another significance level.
 type testSpec struct {
-	test           testFunc   // the textbook test
-	robust         robustFunc // the test that decides the verdict; nil means test
-	rule           rule       // the decision rule, such as always-valid; nil if the comparison is not to be evaluated yet
-	units          int64      // units in both arms
-	minArmUnits    int64      // units in the smaller arm
-	isConcentrated bool       // a few units have most of the denominator of a ratio in one arm
-	isSparse       bool       // so few units make up the sum that the intervals of a mean or a ratio are too narrow
-	contributors   float64    // the result of countContributors; 0 for a quantile
-	isQuantile     bool
-	isRegressed    bool                    // the effect is adjusted automatically; see regress
-	reduction      float64                 // the share of the variance that the automatic adjustment removes
-	inAllStrata    bool                    // the treatment ran in all strata (periods of constant traffic weights) that the estimate uses
-	probHigher     func() (float64, error) // probability that the treatment has the higher value; nil means derive it from the test
+	test             testFunc   // the textbook test
+	robust           robustFunc // the test that decides the verdict; nil means test
+	rule             rule       // the decision rule, such as always-valid; nil if the comparison is not to be evaluated yet
+	units            int64      // units in both arms
+	minArmUnits      int64      // units in the smaller arm
+	isConcentrated   bool       // a few units have most of the denominator of a ratio in one arm
+	isSparse         bool       // so few units make up the sum that the intervals of a mean or a ratio are too narrow
+	contributors     float64    // the result of countContributors; 0 for a quantile
+	isQuantile       bool
+	isRegressed      bool                    // the effect is adjusted automatically; see regress
+	reduction        float64                 // the share of the variance that the automatic adjustment removes
+	controlReduction stats.Number            // the result of measureReduction for the control
+	inAllStrata      bool                    // the treatment ran in all strata (periods of constant traffic weights) that the estimate uses
+	probHigher       func() (float64, error) // probability that the treatment has the higher value; nil means derive it from the test
 
 	values      [2]stats.Number        // values of the reference arm and the treatment, over the periods that they share
 	information float64                // the variance of the sum over the units; interim analyses use it as the statistical information

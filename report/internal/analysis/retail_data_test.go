@@ -16,7 +16,6 @@ import (
 
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/internal/testkit"
-	"github.com/xpd-platform/xpd/report/content"
 	"github.com/xpd-platform/xpd/report/internal/regression"
 )
 
@@ -97,7 +96,7 @@ func newRetailUser(half int, orders []retailOrder, start time.Time) retailUser {
 		switch offset := o.at.Sub(start); {
 		case offset >= 0 && offset < 28*24*time.Hour:
 			u.orders = append(u.orders, o.pence)
-		case offset >= -HistoryPeriod && offset < -content.DefaultTolerance:
+		case offset >= -HistoryPeriod && offset < -HistoryGap:
 			if events, amount = events+1, amount+o.pence; offset >= -RecentPeriod {
 				recent++
 			}

@@ -44,9 +44,23 @@ func addRobustTest(t *testSpec, metricMethod method, m experiment.Metric, strata
 			r = r.AllowForRareLosses(means, alpha)
 		}
 		if m.Kind.Traits().Share && r.Lift.Defined {
-			r.Lift.Low = max(r.Lift.Low, -1) // a rate cannot fall below 0, but Fieller's interval can
+			r.Lift.Low, r.Lift.High = max(r.Lift.Low, -1), max(r.Lift.High, -1) // a rate cannot fall below 0, but Fieller's interval can
 		}
 		return r, err
+	}
+	if t.isRegressed && m.Kind.Traits().Share {
+		t.test = limitAdjustedLoss(t.test)
+	}
+}
+
+// limitAdjustedLoss keeps the adjusted lift of a rate from falling below -100 %, as its interval does.
+func limitAdjustedLoss(test testFunc) testFunc {
+	return func(alpha float64) (*content.Comparison, error) {
+		c, err := test(alpha)
+		if err == nil {
+			c.Adjusted.Lift.Estimate.Value = max(c.Adjusted.Lift.Estimate.Value, -1)
+		}
+		return c, err
 	}
 }
 

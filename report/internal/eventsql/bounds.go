@@ -34,6 +34,7 @@ type EventFilter struct {
 	Where         *experiment.Conditions
 	AllowsMissing bool          // an event that lacks a property of Where still matches
 	IsBaseline    bool          // orders count as they were at the exposure, and only the ID of the first exposure counts
+	Since         time.Time     // if set, earlier events are not read
 	CutoffOffset  time.Duration // moves that cutoff for orders away from the exposure
 	SkipUnsigned  bool          // exclude events from browser clients without a signed user token
 
@@ -52,10 +53,10 @@ func EventFilters(s Scope, m experiment.Metric) (primary, secondary EventFilter)
 }
 
 // HistoryFilters returns the filters for the events from which a metric's covariates come: one for its own events, and one for the other events
-// of a ratio's denominator. The result is empty if the run does not adjust m. Events before since do not count.
-func HistoryFilters(s Scope, m experiment.Metric) (filters []EventFilter, since time.Time) {
+// of a ratio's denominator. The result is empty if the run does not adjust m.
+func HistoryFilters(s Scope, m experiment.Metric) (filters []EventFilter) {
 	if !s.usesHistory(m) {
-		return nil, since
+		return nil
 	}
 	all := []eventFilter{s.filterFor(m)}
 	if m.Per != "" && !analysis.IsAverage(m) {
@@ -69,7 +70,7 @@ func HistoryFilters(s Scope, m experiment.Metric) (filters []EventFilter, since 
 		}
 		filters = append(filters, exportFilter(s.beforeExposure(c), kind.Traits()))
 	}
-	return filters, s.method.HistorySince
+	return filters
 }
 
 // Unadjusted returns a copy of s whose sums have no covariates.
@@ -81,7 +82,7 @@ func (s Scope) Unadjusted() Scope {
 func exportFilter(c eventFilter, kind experiment.MetricTraits) EventFilter {
 	lookback, hasLookback := c.lookback()
 	return EventFilter{
-		Kind: kind, Event: c.event, Where: c.where, AllowsMissing: c.allowsMissing, IsBaseline: c.isBaseline, CutoffOffset: c.cutoffOffset,
+		Kind: kind, Event: c.event, Where: c.where, AllowsMissing: c.allowsMissing, IsBaseline: c.isBaseline, CutoffOffset: c.cutoffOffset, Since: c.since,
 		SkipUnsigned: c.skipUnsigned, Lookback: lookback, HasLookback: hasLookback,
 		From: c.from, To: c.to, HasEnd: c.hasEnd, ReportsEarlyEvents: c.statusBeforeWindow == "before", MaturesAfter: c.maturesAfter,
 	}

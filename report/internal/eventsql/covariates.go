@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"github.com/xpd-platform/xpd/experiment"
-	"github.com/xpd-platform/xpd/report/content"
 	"github.com/xpd-platform/xpd/report/internal/analysis"
 	"github.com/xpd-platform/xpd/report/internal/regression"
 )
@@ -35,12 +34,11 @@ func (s Scope) usesHistory(m experiment.Metric) bool {
 	return analysis.UsesHistory(s.method, m) && s.day == 0 && s.Totals == nil
 }
 
-// beforeExposure restricts c to a unit's history. The history ends before the tolerance, because a wrong clock can put an effect of the
-// treatment there. Orders count as they were at that time.
+// beforeExposure restricts c to a unit's history. Orders count as they were at the end of the history.
 func (s Scope) beforeExposure(c eventFilter) eventFilter {
-	end := -max(s.tolerance, content.DefaultTolerance)
+	end := -max(s.tolerance, analysis.HistoryGap)
 	c.from, c.to, c.hasEnd, c.statusBeforeWindow, c.maturesAfter = -analysis.HistoryPeriod, end, true, "outside", 0
-	c.isBaseline, c.cutoffOffset = true, end
+	c.isBaseline, c.cutoffOffset, c.isHistory, c.since = true, end, true, s.method.HistorySince
 	if c.distinct != 0 || c.event == experiment.EventPurchase {
 		c.property, c.distinct = "", 0
 	}
@@ -61,9 +59,6 @@ func historyTotalsSQL(q *Query, s Scope, c eventFilter) string {
 		events = `
 		SELECT unit_key, treatment, exposed, occurred_at, true AS is_counted, ` + HistoryValueSQL(`coalesce(value, 0)`) + `::bigint AS amount
 		FROM (` + timedEventsSQL(q, s, c) + `) timed WHERE timing = 'counts'`
-	}
-	if since := s.method.HistorySince; !since.IsZero() {
-		events = `SELECT * FROM (` + events + `) stored WHERE occurred_at >= ` + q.timeSQL(since)
 	}
 	return q.shared(`
 		SELECT unit_key, treatment, exposed, count(*) FILTER (WHERE is_counted) AS events, least(greatest(sum(amount), -9e15), 9e15)::bigint AS amount,

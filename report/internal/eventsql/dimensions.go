@@ -2,13 +2,9 @@ package eventsql
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
-	"time"
-
-	"github.com/jackc/pgx/v5"
 
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/report/content"
@@ -159,52 +155,65 @@ func keptAttributeSource(name string) valueSource {
 	})
 }
 
-// returningAfter is how long before the exposure a unit must have had an event to count as returning. Later events may belong to the visit in
-// which the unit was exposed.
-const returningAfter = 24 * time.Hour
-
 // returningSource uses only the ID of the first exposure, and orders only from the time at which they became the unit's orders, because the
-// treatment can cause a sign-in that brings an earlier history.
+// treatment can cause a sign-in that brings an earlier history. Events in analysis.HistoryGap may belong to the visit of the exposure.
 func returningSource() valueSource {
 	return earlySource(func(q *Query, s Scope) string {
 		return `
 		SELECT DISTINCT unit_key, 'returning' AS value FROM (` + exposedEventsSQL(q, s, eventFilter{isBaseline: true}, "") + `
-			AND e.type NOT LIKE '(%' AND ` + effectiveTimeSQL + ` < a.exposed + ` + q.Arg(-returningAfter, "interval") + `) earlier`
+			AND e.type NOT LIKE '(%' AND ` + effectiveTimeSQL + ` < a.exposed + ` + q.Arg(-analysis.HistoryGap, "interval") + `) earlier`
 	})
 }
 
-// otherRunSQL selects the last run of the experiment $1 that started by the time $2, or else its first run, with the keys of the treatments.
-const otherRunSQL = `
-SELECT r.id, ARRAY(SELECT key FROM treatment WHERE experiment_id = e.id ORDER BY no)
-FROM experiment e JOIN run r ON r.experiment_id = e.id
-WHERE e.key = $1 AND e.id <> (SELECT experiment_id FROM run WHERE id = $3)
-ORDER BY CASE WHEN r.started_at <= $2 THEN -r.no ELSE r.no END
-LIMIT 1`
+// otherRunsSQL selects the runs of the experiment $1 that were current between the start of the run $3 and the time $2, or else its first run,
+// with the keys of the treatments.
+const otherRunsSQL = `
+SELECT r.id, r.no, ARRAY(SELECT key FROM treatment WHERE experiment_id = e.id ORDER BY no) AS treatments
+FROM run own, experiment e JOIN run r ON r.experiment_id = e.id
+WHERE own.id = $3 AND e.key = $1 AND e.id <> own.experiment_id AND (r.started_at <= $2 OR r.no = 1)
+	AND NOT EXISTS (SELECT FROM run later WHERE later.experiment_id = e.id AND later.no > r.no AND later.started_at <= own.started_at)
+ORDER BY r.no`
 
-// findOtherTreatments returns the source for the units' treatments in another experiment. A merged identity has its earliest treatment.
+type otherRun struct {
+	ID, No     int32
+	Treatments []string // Treatments are numbered from 0, without gaps.
+}
+
+// treatmentNameSQL names the treatment of the assignment o. Each run randomizes anew, so the name includes the run if there are several.
+func treatmentNameSQL(q *Query, runs []otherRun) string {
+	sql := `CASE`
+	for _, run := range runs {
+		for no, name := range run.Treatments {
+			if len(runs) > 1 {
+				name += fmt.Sprintf(" (run %d)", run.No)
+			}
+			sql += fmt.Sprintf(` WHEN o.run_id = %d AND o.treatment = %d THEN %s`, run.ID, no, q.Arg(name, "text"))
+		}
+	}
+	return sql + ` END`
+}
+
+// findOtherTreatments returns the source for the units' earliest treatments in another experiment.
 func (s Scope) findOtherTreatments(ctx context.Context, key string) ([]valueSource, error) {
-	var run int32
-	var treatments []string // Treatments are numbered from 0, without gaps.
-	if err := s.Tx.QueryRow(ctx, otherRunSQL, key, s.Horizon, s.Run).Scan(&run, &treatments); errors.Is(err, pgx.ErrNoRows) {
+	runs, err := collect[otherRun](ctx, s.postgresQuery(key, s.Horizon, s.Run), fmt.Sprintf("find the runs of the experiment %q", key), otherRunsSQL)
+	if err != nil {
+		return nil, err
+	} else if len(runs) == 0 {
 		return nil, analysis.Invalid("by", "there is no other experiment %q that has run: write %sKEY with the key of such an experiment", key, content.ExperimentPrefix)
-	} else if err != nil {
-		return nil, fmt.Errorf("find the run of the experiment %q: %w", key, err)
+	}
+	var ids []int32
+	for _, run := range runs {
+		ids = append(ids, run.ID)
 	}
 	selectFirst := func(q *Query, s Scope, value string) string {
 		return `
 		SELECT DISTINCT ON (a.unit_key) a.unit_key, ` + value + ` AS value
 		FROM ` + s.tables(q).assignment + ` o JOIN ` + exposedIDsSQL(q, s) + ` a ON a.id = o.unit_key
-		WHERE o.run_id = ` + q.Arg(run, "integer") + ` AND NOT (` + isAfterCutoffSQL(q, s, `o.assigned_at`) + `)
-		ORDER BY a.unit_key, o.assigned_at, o.treatment`
+		WHERE ` + inSQL(q, `o.run_id`, ids, "integer") + ` AND NOT (` + isAfterCutoffSQL(q, s, `o.assigned_at`) + `)
+		ORDER BY a.unit_key, o.run_id, o.assigned_at, o.treatment`
 	}
 	return []valueSource{{
-		values: func(q *Query, s Scope) string {
-			name := `CASE o.treatment`
-			for no, treatment := range treatments {
-				name += fmt.Sprintf(` WHEN %d THEN %s`, no, q.Arg(treatment, "text"))
-			}
-			return selectFirst(q, s, name+` END`)
-		},
+		values: func(q *Query, s Scope) string { return selectFirst(q, s, treatmentNameSQL(q, runs)) },
 		isLate: func(q *Query, s Scope, _ []string) string {
 			return selectFirst(q, s, `o.assigned_at > a.exposed + `+q.Arg(content.DefaultTolerance, "interval"))
 		},

@@ -31,6 +31,10 @@ type eventFilter struct {
 	cutoffOffset time.Duration // moves that cutoff for orders away from the exposure
 	skipUnsigned bool          // exclude events from browser clients without a signed user token
 
+	// The history of the automatic adjustment reads no event before from or since, so that removing such events changes nothing.
+	isHistory bool
+	since     time.Time
+
 	property string // if set, this property replaces the event's value
 	distinct experiment.Distinction
 }
@@ -38,7 +42,7 @@ type eventFilter struct {
 // lookback returns the time, relative to the exposure, from which events are read. Without this limit, counting the events before the
 // window would make every report read the whole history. Purchases have no limit, because an order can have much earlier events.
 func (c eventFilter) lookback() (from time.Duration, isLimited bool) {
-	return min(c.from, -content.BeforeDays*24*time.Hour), c.event != "" && c.event != experiment.EventPurchase
+	return min(c.from, -content.BeforeDays*24*time.Hour), c.isHistory || c.event != "" && c.event != experiment.EventPurchase
 }
 
 // listProperties returns the names of the filtered properties.
@@ -135,6 +139,9 @@ func exposedEventsSQL(q *Query, s Scope, c eventFilter, columns string) string {
 	if from, isLimited := c.lookback(); isLimited { // From this condition, DuckDB derives which row groups it can skip.
 		sql += ` AND e.occurred_at >= a.exposed + ` + q.Arg(from, "interval")
 	}
+	if !c.since.IsZero() {
+		sql += ` AND e.occurred_at >= ` + q.timeSQL(c.since)
+	}
 	if c.maturesAfter > 0 {
 		sql += ` AND a.exposed < ` + q.Arg(s.WindowCutoff(c.maturesAfter), "timestamptz")
 	}
@@ -145,7 +152,7 @@ func exposedEventsSQL(q *Query, s Scope, c eventFilter, columns string) string {
 		sql += ` AND ` + c.propertiesSQL(q)
 	}
 	if c.rule != nil {
-		sql += ` AND ` + c.ruleSQL(q, q.propertyOrFieldSQL)
+		sql += ` AND ` + c.eventRuleSQL(q)
 	}
 	if s.asOf != nil {
 		sql += ` AND e.received_at <= ` + q.Arg(*s.asOf, "timestamptz")
@@ -159,7 +166,7 @@ func timedEventsSQL(q *Query, s Scope, c eventFilter) string {
 	if c.property == "" {
 		events = exposedEventsSQL(q, s, c, `, e.value, `+q.decimalColumnsSQL())
 	} else {
-		events = c.withPropertyValueSQL(q, exposedEventsSQL(q, s, c, `, `+q.propertyOrFieldSQL(c.property)+` AS property`))
+		events = c.withPropertyValueSQL(q, exposedEventsSQL(q, s, c, `, `+c.propertyOrFieldSQL(q, c.property)+` AS property`))
 	}
 	return c.markNewSQL(q, s, `timing = 'counts'`, `occurred_at`, `
 		SELECT *, CASE WHEN late THEN 'after' `+c.windowSQL(q, `occurred_at`)+` ELSE 'counts' END AS timing,

@@ -66,7 +66,7 @@ func (s Scope) explainRules(ctx context.Context, m experiment.Metric) (string, e
 func (c filterCheck) explainRule(ctx context.Context, rule string) (string, error) {
 	q, filter := c.scope.query(), eventFilter{rule: parseRule(rule)}
 	counts, err := collectOne[matchCounts](ctx, q, "count the events that match the filter", `
-SELECT count(*) AS events, count(*) FILTER (WHERE `+filter.ruleSQL(q, q.propertyOrFieldSQL)+`) AS matching`+c.fromSQL(q))
+SELECT count(*) AS events, count(*) FILTER (WHERE `+filter.eventRuleSQL(q)+`) AS matching`+c.fromSQL(q))
 	if err != nil || counts.Events == 0 || counts.Matching > 0 {
 		return "", err
 	}
@@ -136,11 +136,8 @@ func (c filterCheck) explain(ctx context.Context, allowsMissing bool) (string, e
 // explainCondition returns a sentence on a property whose condition no event meets.
 func (c filterCheck) explainCondition(ctx context.Context, name string) (string, error) {
 	q := c.scope.query()
-	printed := q.propertyOrNullSQL
-	if c.where == nil {
-		printed = q.propertyOrFieldSQL
-	}
-	values, err := listCommonTexts(ctx, q, `SELECT `+printed(name)+` AS text`+c.fromSQL(q)+` AND `+printed(name)+` IS NOT NULL`)
+	printed := eventFilter{allowsMissing: c.where != nil}.propertyOrFieldSQL(q, name) // Only a rule reads fields.
+	values, err := listCommonTexts(ctx, q, `SELECT `+printed+` AS text`+c.fromSQL(q)+` AND `+printed+` IS NOT NULL`)
 	if err != nil {
 		return "", err
 	}

@@ -19,8 +19,8 @@ func (c eventFilter) orderPropertyColumnsSQL(q *Query) (columns []string) {
 	}
 	for _, name := range c.listPrintedProperties() {
 		column := fmt.Sprintf(`%s AS tells%d, %s AS told%[2]d`, q.hasValueSQL(name), len(columns), q.propertyOrNullSQL(name))
-		if fieldSQL(name) != "" {
-			column += fmt.Sprintf(`, %s AS field%d`, fieldSQL(name), len(columns))
+		if c.fieldSQL(name) != "" {
+			column += fmt.Sprintf(`, %s AS field%d`, c.fieldSQL(name), len(columns))
 		}
 		columns = append(columns, column)
 	}
@@ -29,8 +29,7 @@ func (c eventFilter) orderPropertyColumnsSQL(q *Query) (columns []string) {
 
 // filterOrdersSQL keeps the orders that match c, with all of their purchase events, because a cancellation or refund rarely repeats
 // properties such as the device. Among the events that have a property, the event closest to the order's placement decides that property,
-// so an order never has two different values. Of an order's versions, only the last can decide. A field, such as items_total, comes from
-// the total that stands.
+// so an order never has two different values. Of an order's versions, only the last can decide.
 //
 // If c has a property, each total gets the order's value of that property, and the refunds are omitted.
 func (c eventFilter) filterOrdersSQL(q *Query, purchases string) string {
@@ -47,8 +46,8 @@ func (c eventFilter) filterOrdersSQL(q *Query, purchases string) string {
 				ORDER BY %s, tells%[1]d IS NOT TRUE, superseded, abs(%[4]s), sequence_at, id)`, i, orderAtCutoffSQL, isIgnored, distance)
 		if i < matched {
 			conditions = append(conditions, fmt.Sprint(`decided`, i))
-		} else if fieldSQL(printed[i-matched]) != "" {
-			decided = fmt.Sprintf(`coalesce(%s, max(CASE WHEN stands THEN field%d END) OVER (PARTITION BY %s))`, decided, i, orderAtCutoffSQL)
+		} else if c.fieldSQL(printed[i-matched]) != "" {
+			decided = `coalesce(` + decided + `, ` + orderFieldSQL(printed[i-matched], i) + `)`
 		}
 		columns = append(columns, fmt.Sprintf(`%s AS decided%d`, decided, i))
 	}
@@ -63,4 +62,13 @@ func (c eventFilter) filterOrdersSQL(q *Query, purchases string) string {
 		return `SELECT *` + from
 	}
 	return c.withPropertyValueSQL(q, `SELECT *, `+valueSQL(c.property)+` AS property`+from+` AND items_total >= 0`)
+}
+
+// orderFieldSQL returns the field of the total that stands. A refund without an order has its own currency, but not the amounts of its order.
+func orderFieldSQL(name string, no int) string {
+	sql := fmt.Sprintf(`max(CASE WHEN stands THEN field%d END) OVER (PARTITION BY %s)`, no, orderAtCutoffSQL)
+	if name == "currency" {
+		return fmt.Sprintf(`coalesce(%s, field%d)`, sql, no)
+	}
+	return sql
 }

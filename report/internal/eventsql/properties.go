@@ -40,23 +40,34 @@ func (q *Query) propertyOrNullSQL(name string) string {
 	return `(CASE WHEN ` + q.hasValueSQL(name) + ` THEN ` + q.propertySQL(name) + ` END)`
 }
 
-// fieldSQL prints the field of the event e that stands in for a missing property of the same name. It returns "" for any other name.
-func fieldSQL(name string) string {
+// fieldSQL prints the field of the event e that stands in for a missing property of the same name. It returns "" for any other name, and
+// for a denominator that inherits its filter, because the value of a session is not the value of a payment.
+func (c eventFilter) fieldSQL(name string) string {
+	if c.allowsMissing {
+		return ""
+	}
 	switch name {
 	case "value":
 		return `regexp_replace(e.value::text, '[.]0$', '')` // DuckDB prints 5 as 5.0.
-	case "items_total", "discounts", "currency":
+	case "discounts": // A purchase may omit a discount of 0.
+		return `CASE WHEN e.items_total IS NOT NULL THEN coalesce(e.discounts, 0)::text END`
+	case "items_total", "currency":
 		return `e.` + name + `::text`
 	}
 	return ""
 }
 
 // propertyOrFieldSQL is propertyOrNullSQL with the fallback of fieldSQL.
-func (q *Query) propertyOrFieldSQL(name string) string {
-	if fieldSQL(name) == "" {
+func (c eventFilter) propertyOrFieldSQL(q *Query, name string) string {
+	if c.fieldSQL(name) == "" {
 		return q.propertyOrNullSQL(name)
 	}
-	return `coalesce(` + q.propertyOrNullSQL(name) + `, ` + fieldSQL(name) + `)`
+	return `coalesce(` + q.propertyOrNullSQL(name) + `, ` + c.fieldSQL(name) + `)`
+}
+
+// eventRuleSQL is ruleSQL for the event e.
+func (c eventFilter) eventRuleSQL(q *Query) string {
+	return c.ruleSQL(q, func(name string) string { return c.propertyOrFieldSQL(q, name) })
 }
 
 // ruleSQL returns the condition that an event matches c.rule. valueSQL prints a property, as propertyOrFieldSQL does. SQL's logic for null
@@ -78,6 +89,8 @@ func (c eventFilter) ruleSQL(q *Query, valueSQL func(name string) string) string
 				return `nullif(` + valueSQL(f.Property) + ` IS NOT NULL, false)`
 			}
 			return `(` + valueSQL(f.Property) + ` IS NOT NULL)`
+		case eventfilter.IsTrue:
+			return `(CASE ` + valueSQL(f.Property) + ` WHEN 'true' THEN true WHEN 'false' THEN false END)`
 		case eventfilter.OneOf:
 			return `(` + inSQL(q, valueSQL(f.Property), f.Texts, "text") + `)`
 		case eventfilter.Below, eventfilter.AtMost, eventfilter.Above, eventfilter.AtLeast:

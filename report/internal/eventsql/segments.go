@@ -69,7 +69,7 @@ func segmentsSQL(q *Query, s Scope, dimensions []dimension) string {
 }
 
 // CheckBreakdown counts, in a sample, the units that have a value of a dimension, and those whose value became known only
-// after the exposure. Of two dimensions, it describes the one with more such units.
+// after the exposure. Of two dimensions, it describes the one with more such units, if any.
 func (s Scope) CheckBreakdown(ctx context.Context, e experiment.Experiment, by string, exposed int64) (*content.Breakdown, error) {
 	s = s.sample(exposed, timingUnits).Keeping(e)
 	var outcomes []string
@@ -93,6 +93,9 @@ FROM (SELECT `+isLate+` AS value FROM (SELECT a.unit_key `+fromExposedSQL(q, s)+
 		if out.Property = d.name; latest == nil || out.AfterExposure > latest.AfterExposure {
 			latest = &out
 		}
+	}
+	if latest.AfterExposure == 0 { // Either dimension can make the segments uneven.
+		latest.Property = by
 	}
 	return latest, nil
 }

@@ -209,7 +209,7 @@ func measureCorrelation(m *content.Metric) (correlation float64, ok bool) {
 	for _, c := range m.Comparisons() {
 		if c.Adjusted != nil && c.Adjusted.Reduction.Defined {
 			const maxCorrelation = 0.999 // a correlation of 1 would make the sample size 0
-			return min(maxCorrelation, math.Sqrt(max(0, c.Adjusted.Reduction.Value))), true
+			return min(maxCorrelation, math.Sqrt(max(0, cmp.Or(c.Adjusted.ControlReduction, c.Adjusted.Reduction).Value))), true
 		}
 	}
 	return 0, false
@@ -221,6 +221,8 @@ func (p *PastExperiment) fillCorrelation(q *content.PowerQuery) string {
 	from := "an example value: to measure it, choose an experiment whose units have earlier events"
 	if q.Correlation != nil {
 		from = "as specified"
+	} else if _, isAdjusted := measureCorrelation(p.metric); isAdjusted {
+		from = "an example value: omit the baseline days to use the measured correlation"
 	}
 	for _, m := range []*content.Metric{p.metric, p.cupedMetric} {
 		measured, ok := measureCorrelation(m)
@@ -287,6 +289,9 @@ func (p *PastExperiment) notes(q content.PowerQuery, observedDays int) []string 
 	}
 	if wait := p.windowDays(); wait > 0 {
 		out = append(out, fmt.Sprintf("A unit is analyzed %d days after its exposure, when the window of %s has ended.", wait, q.Metric))
+	} else if p.metric != nil {
+		out = append(out, fmt.Sprintf("The baseline comes from the whole run of %s. In a much shorter run, units have less time to act, so the run needs "+
+			"more units than the plan says. A metric with a window does not have this problem.", q.Experiment))
 	}
 	return out
 }

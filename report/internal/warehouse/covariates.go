@@ -14,17 +14,13 @@ import (
 
 // covariatesSQL is the equivalent of the function of the same name in package eventsql. It returns "" if s does not adjust m.
 func (r *session) covariatesSQL(ctx context.Context, s eventsql.Scope, m experiment.Metric) (string, error) {
-	filters, since := eventsql.HistoryFilters(s, m)
 	var branches []string
-	for i, c := range filters {
+	for i, c := range eventsql.HistoryFilters(s, m) {
 		events, err := r.eventsSQL(ctx, c)
 		if err != nil {
 			return "", err
 		}
 		counts := fmt.Sprintf(`placed >= exposed + (%d) AND placed < exposed + (%d)`, c.From.Microseconds(), c.To.Microseconds())
-		if !since.IsZero() {
-			counts += ` AND placed >= ` + microsSQL(&since)
-		}
 		adds := eventsql.HistoryValueSQL(`if(isNaN(val), 0, val)`)
 		if c.Event == experiment.EventPurchase {
 			adds, counts = `if(void, 0, total - discount)`, counts+` AND NOT (late OR beyond OR stray OR corrected)`

@@ -44,6 +44,9 @@ func (r *session) eventsSQL(ctx context.Context, c eventsql.EventFilter) (string
 	}
 	// ClickHouse 18.16 fails on a constant column that comes from a shard, so the columns are materialized.
 	condition, columns := r.eventTypeSQL(c.Event, c.SkipUnsigned), `materialize(toUInt8(`+outOfRange+`)) AS beyond, `
+	if !c.Since.IsZero() {
+		condition += ` AND occurred_at_us >= ` + microsSQL(&c.Since)
+	}
 	if c.Kind.NeedsValue { // NaN represents a missing value, because groupArray skips NULL
 		columns += `ifNull(value, nan) AS val`
 	} else {
@@ -136,6 +139,9 @@ func (r *session) ordersSQL(purchases string, c eventsql.EventFilter) string {
 		cutoff = `(exposed + (` + itoa(c.CutoffOffset.Microseconds()) + `))`
 	}
 	purchases += ` WHERE held_until > least(` + cutoff + `, ` + microsSQL(r.bounds.AsOf) + `)`
+	if c.HasLookback {
+		purchases += ` AND occurred >= exposed + (` + itoa(c.Lookback.Microseconds()) + `)`
+	}
 	isLate := `t > ` + cutoff
 	if r.bounds.Until != nil || c.IsBaseline {
 		isLate += ` OR name IN (` + lateChangesSQL(purchases, cutoff) + `)`

@@ -1,4 +1,4 @@
--- $2 = level, $3 = level, $4 = rounds, $5 = -336h0m0s, $6 = -1m0s, $8 = rounds, $9 = -2160h0m0s, $10 = -2160h0m0s, $11 = -1m0s, $13 = -336h0m0s
+-- $2 = level, $3 = level, $4 = rounds, $5 = -336h0m0s, $6 = -1m0s, $8 = rounds, $9 = -2160h0m0s, $10 = -2160h0m0s, $11 = -24h0m0s, $13 = -336h0m0s
 SELECT period, sign, treatment AS cell, currency, coalesce(sum(counted), 0)::bigint AS counted, count(*) FILTER (WHERE acted) AS converted,
   coalesce(sum(amount), 0)::text AS sum, coalesce(sum(amount * amount), 0)::text AS squares, count(*) FILTER (WHERE is_capped) AS capped,
   coalesce(sum(volume), 0)::text AS exact_volume, coalesce(sum(unsigned), 0)::text AS exact_unsigned,

@@ -1,14 +1,14 @@
--- $3 = 1h0m0s, $7 = -1m0s, $8 = -1m0s, $9 = 5m0s, $10 = -1m0s, $11 = 999.999ms, $12 = 1ms, $13 = 999.999ms, $14 = -1m0s, $15 = -2160h0m0s, $16 = -1m0s, $17 = -336h0m0s
+-- $3 = 1h0m0s, $7 = -24h0m0s, $8 = -24h0m0s, $9 = -2160h0m0s, $10 = 5m0s, $11 = -24h0m0s, $12 = 999.999ms, $13 = 1ms, $14 = 999.999ms, $15 = -24h0m0s, $16 = -2160h0m0s, $17 = -24h0m0s, $18 = -336h0m0s
 SELECT treatment AS cell, width_bucket(exposed + $3::interval, $4::timestamptz[]) AS period, concat_ws(',', sum(z0), sum(z1), sum(z2), sum(z3), sum(z4), sum(z5), sum(z0 * z0), sum(z0 * z1), sum(z0 * z2), sum(z0 * z3), sum(z0 * z4), sum(z0 * z5), sum(z1 * z1), sum(z1 * z2), sum(z1 * z3), sum(z1 * z4), sum(z1 * z5), sum(z2 * z2), sum(z2 * z3), sum(z2 * z4), sum(z2 * z5), sum(z3 * z3), sum(z3 * z4), sum(z3 * z5), sum(z4 * z4), sum(z4 * z5), sum(z5 * z5)) AS moments
 FROM (SELECT unit_key, treatment, exposed, least(recent, 2000000000)::bigint AS z0, least(events, 1)::bigint AS z1, least(events, 2000000000)::bigint AS z2, floor(sqrt(least(events, 2000000000) * 10000))::bigint AS z3, least(greatest(amount, -2000000000), 2000000000)::bigint AS z4, floor(sqrt(greatest(least(greatest(amount, -2000000000), 2000000000), 0) * 100))::bigint AS z5 FROM (
     SELECT unit_key, treatment, exposed, count(*) FILTER (WHERE is_counted) AS events, least(greatest(sum(amount), -9e15), 9e15)::bigint AS amount,
-      count(*) FILTER (WHERE is_counted AND occurred_at >= exposed + $17::interval) AS recent
+      count(*) FILTER (WHERE is_counted AND occurred_at >= exposed + $18::interval) AS recent
     FROM (
       SELECT unit_key, treatment, exposed, placed_at AS occurred_at, stands AND NOT cancelled AS is_counted,
         CASE WHEN is_void THEN 0 ELSE items_total - coalesce(discounts, 0) END AS amount
       FROM (
-        SELECT *, CASE WHEN is_late OR placed_at > exposed + $14::interval THEN 'after' WHEN out_of_range THEN 'out of range'
-          WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < exposed + $15::interval THEN 'outside' WHEN placed_at >= exposed + $16::interval THEN 'outside'
+        SELECT *, CASE WHEN is_late OR placed_at > exposed + $15::interval THEN 'after' WHEN out_of_range THEN 'out of range'
+          WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < exposed + $16::interval THEN 'outside' WHEN placed_at >= exposed + $17::interval THEN 'outside'
           WHEN overruled OR NOT (stands OR comes_off) THEN 'corrected' ELSE 'counts' END AS fate,
           stands AND is_void AS cancelled
         FROM (SELECT *
@@ -18,12 +18,12 @@ FROM (SELECT unit_key, treatment, exposed, least(recent, 2000000000)::bigint AS 
               SELECT *, items_total < 0 AND NOT overruled AND bool_or(stands AND items_total = 0) OVER whole IS NOT TRUE AS comes_off,
                 bool_or(stands AND (items_total = 0 AND (purchases > 1 OR (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OR refunds + items_total <= greatest(0, refunded_discounts + coalesce(discounts, 0)) AND refunds < 0)) OVER whole IS TRUE AS is_void
               FROM (
-                SELECT *, CASE WHEN first_at <= earliest + $9::interval THEN first_at
+                SELECT *, CASE WHEN first_at <= earliest + $10::interval THEN first_at
                   ELSE coalesce(earliest, CASE WHEN order_id IS NULL THEN occurred_at END) END AS placed_at,
                   items_total >= 0 AND 1 = row_number() OVER (
                     PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late
                   ORDER BY overruled, items_total >= 0 DESC, items_total = 0 AND (occurred_at = latest OR sequence_at = last_sent) DESC,
-                    occurred_at >= latest - $9::interval DESC, sequence_at DESC, occurred_at DESC, id) AS stands
+                    occurred_at >= latest - $10::interval DESC, sequence_at DESC, occurred_at DESC, id) AS stands
                 FROM (
                   SELECT *, count(*) FILTER (WHERE came_first OR NOT overruled) OVER whole AS purchases,
                     sum(items_total) FILTER (WHERE items_total < 0 AND NOT overruled) OVER same_currency AS refunds,
@@ -37,14 +37,14 @@ FROM (SELECT unit_key, treatment, exposed, least(recent, 2000000000)::bigint AS 
                     FROM (
                       SELECT *, (sender > min(coalesce(sender, 1)) FILTER (WHERE items_total >= 0) OVER whole) IS TRUE AS distrusted,
                         (items_total >= 0 AND sequence_at < max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole
-                          OR items_total > 0 AND occurred_at + $13::interval < max(valid_from) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole AND is_unstamped AND valid_from IS NULL AND substr(id::text, 15, 1) <> '5') IS TRUE AS superseded,
+                          OR items_total > 0 AND occurred_at + $14::interval < max(valid_from) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole AND is_unstamped AND valid_from IS NULL AND substr(id::text, 15, 1) <> '5') IS TRUE AS superseded,
                         sequence_at = min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole AS sent_first,
                         sequence_at = coalesce(max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole,
                           min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole) AS came_first
                       FROM (
-                        SELECT *, (late OR sequence_at > exposed + $10::interval AND items_total >= 0 AND valid_from IS NULL
-                            AND sequence_at > min(sequence_at) FILTER (WHERE (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER (alike ORDER BY occurred_at RANGE BETWEEN $11::interval PRECEDING AND $11::interval FOLLOWING)
-                            AND sequence_at > min(sequence_at) FILTER (WHERE (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER alike + $12::interval) IS TRUE AS is_late
+                        SELECT *, (late OR sequence_at > exposed + $11::interval AND items_total >= 0 AND valid_from IS NULL
+                            AND sequence_at > min(sequence_at) FILTER (WHERE (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER (alike ORDER BY occurred_at RANGE BETWEEN $12::interval PRECEDING AND $12::interval FOLLOWING)
+                            AND sequence_at > min(sequence_at) FILTER (WHERE (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER alike + $13::interval) IS TRUE AS is_late
                         FROM (SELECT *, (greatest(items_total, discounts, 0) > 100000000000000 OR least(items_total, discounts, 0) < -100000000000000) AS out_of_range FROM (
                             SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, coalesce(e.valid_from, e.occurred_at) > exposed + $8::interval AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.id, coalesce(e.created_at, e.received_at) AS sequence_at, e.created_at IS NULL AS is_unstamped, e.valid_from,
                               e.items_total, e.discounts, e.currency, e.order_id, e.sender, e.value, e.value::text::numeric AS digits, 0 AS scale, e.properties ?| $5::text[] AS tells0, (e.properties IS NOT NULL AND e.properties @> $6::jsonb) AS told0
@@ -57,7 +57,7 @@ FROM (SELECT unit_key, treatment, exposed, least(recent, 2000000000)::bigint AS 
                                   LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
                                   WHERE a.run_id = $1) s) a
                               WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
-                            WHERE (e.type = 'purchase' OR e.type = '(moved purchase)' AND (e.valid_until > exposed + $7::interval))) e) dated
+                            WHERE (e.type = 'purchase' OR e.type = '(moved purchase)' AND (e.valid_until > exposed + $7::interval)) AND e.occurred_at >= a.exposed + $9::interval) e) dated
                         WINDOW alike AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, items_total >= 0, coalesce(sender, 1))) sent
                       WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)
                     ) marked) seen

@@ -1,4 +1,4 @@
--- $2 = level, $3 = level, $4 = rounds, $5 = -336h0m0s, $6 = -1m0s, $7 = rounds, $8 = -2160h0m0s, $9 = -2160h0m0s, $10 = -1m0s, $11 = -336h0m0s
+-- $2 = level, $3 = level, $4 = rounds, $5 = -336h0m0s, $6 = -1m0s, $7 = rounds, $8 = -2160h0m0s, $9 = -2160h0m0s, $10 = -24h0m0s, $11 = -336h0m0s
 SELECT period, treatment AS cell, currency, coalesce(sum(counted), 0)::bigint AS counted, count(*) FILTER (WHERE acted) AS converted,
   coalesce(sum(amount), 0)::text AS sum, coalesce(sum(amount * amount), 0)::text AS squares, count(*) FILTER (WHERE is_capped) AS capped,
   coalesce(sum(volume), 0)::text AS exact_volume, coalesce(sum(unsigned), 0)::text AS exact_unsigned,
@@ -89,7 +89,7 @@ SELECT count(*) AS events, count(*) FILTER (WHERE ((CASE WHEN e.properties ->> $
     WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
   WHERE e.type = $4::text AND e.occurred_at >= a.exposed + $5::interval) e WHERE NOT late AND occurred_at >= exposed + $6::interval;
 
--- $2 = level, $3 = level, $4 = rounds, $5 = -336h0m0s, $6 = -1m0s, $7 = level, $8 = level
+-- $2 = level, $3 = level, $4 = rounds, $5 = -336h0m0s, $6 = -1m0s
 SELECT text FROM (SELECT (CASE WHEN e.properties ->> $2::text IS NOT NULL THEN (CASE jsonb_typeof(e.properties -> $3::text) WHEN 'number' THEN trim_scale((e.properties -> $3::text)::numeric)::text
         ELSE e.properties ->> $3::text END) COLLATE "C" END) AS text FROM (
     SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.properties, e.value, e.items_total, e.discounts, e.currency
@@ -102,8 +102,8 @@ SELECT text FROM (SELECT (CASE WHEN e.properties ->> $2::text IS NOT NULL THEN (
           LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
           WHERE a.run_id = $1) s) a
       WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
-    WHERE e.type = $4::text AND e.occurred_at >= a.exposed + $5::interval) e WHERE NOT late AND occurred_at >= exposed + $6::interval AND (CASE WHEN e.properties ->> $7::text IS NOT NULL THEN (CASE jsonb_typeof(e.properties -> $8::text) WHEN 'number' THEN trim_scale((e.properties -> $8::text)::numeric)::text
-        ELSE e.properties ->> $8::text END) COLLATE "C" END) IS NOT NULL) listed GROUP BY text ORDER BY count(*) DESC, text COLLATE "C" LIMIT 1000;
+    WHERE e.type = $4::text AND e.occurred_at >= a.exposed + $5::interval) e WHERE NOT late AND occurred_at >= exposed + $6::interval AND (CASE WHEN e.properties ->> $2::text IS NOT NULL THEN (CASE jsonb_typeof(e.properties -> $3::text) WHEN 'number' THEN trim_scale((e.properties -> $3::text)::numeric)::text
+        ELSE e.properties ->> $3::text END) COLLATE "C" END) IS NOT NULL) listed GROUP BY text ORDER BY count(*) DESC, text COLLATE "C" LIMIT 1000;
 
 -- $1 = level
 SELECT EXISTS (SELECT FROM attribute_name WHERE name = $1);

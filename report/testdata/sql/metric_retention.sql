@@ -8,7 +8,7 @@ WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclu
 GROUP BY 1, 2, 3, 4
 ORDER BY 1, 2, 3, 4;
 
--- $3 = rounds, $4 = -2160h0m0s, $5 = -2160h0m0s, $6 = -1m0s, $7 = -336h0m0s
+-- $3 = rounds, $4 = -2160h0m0s, $5 = -2160h0m0s, $6 = -24h0m0s, $7 = -336h0m0s
 SELECT treatment AS cell, 0 AS period, concat_ws(',', sum(z0), sum(z1), sum(z2), sum(z3), sum(z4), sum(z5), sum(z0 * z0), sum(z0 * z1), sum(z0 * z2), sum(z0 * z3), sum(z0 * z4), sum(z0 * z5), sum(z1 * z1), sum(z1 * z2), sum(z1 * z3), sum(z1 * z4), sum(z1 * z5), sum(z2 * z2), sum(z2 * z3), sum(z2 * z4), sum(z2 * z5), sum(z3 * z3), sum(z3 * z4), sum(z3 * z5), sum(z4 * z4), sum(z4 * z5), sum(z5 * z5)) AS moments
 FROM (SELECT unit_key, treatment, exposed, least(recent, 2000000000)::bigint AS z0, least(events, 1)::bigint AS z1, least(events, 2000000000)::bigint AS z2, floor(sqrt(least(events, 2000000000) * 10000))::bigint AS z3, least(greatest(amount, -2000000000), 2000000000)::bigint AS z4, floor(sqrt(greatest(least(greatest(amount, -2000000000), 2000000000), 0) * 100))::bigint AS z5 FROM (
     SELECT unit_key, treatment, exposed, count(*) FILTER (WHERE is_counted) AS events, least(greatest(sum(amount), -9e15), 9e15)::bigint AS amount,
@@ -34,7 +34,7 @@ FROM (SELECT unit_key, treatment, exposed, least(recent, 2000000000)::bigint AS 
 WHERE exposed < $2::timestamptz
 GROUP BY 1, 2;
 
--- $2 = rounds, $3 = -336h0m0s, $5 = 12h0m0s, $6 = 36h0m0s, $7 = rounds, $8 = -2160h0m0s, $9 = -2160h0m0s, $10 = -1m0s, $11 = -336h0m0s
+-- $2 = rounds, $3 = -336h0m0s, $5 = 12h0m0s, $6 = 36h0m0s, $7 = rounds, $8 = -2160h0m0s, $9 = -2160h0m0s, $10 = -24h0m0s, $11 = -336h0m0s
 SELECT period, treatment AS cell, currency, coalesce(sum(counted), 0)::bigint AS counted, count(*) FILTER (WHERE acted) AS converted,
   coalesce(sum(amount), 0)::text AS sum, coalesce(sum(amount * amount), 0)::text AS squares, count(*) FILTER (WHERE is_capped) AS capped,
   coalesce(sum(volume), 0)::text AS exact_volume, coalesce(sum(unsigned), 0)::text AS exact_unsigned,

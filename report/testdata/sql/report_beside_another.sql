@@ -1,25 +1,25 @@
--- $2 = visit, $3 = -2160h0m0s, $5 = -2160h0m0s, $6 = -1m0s, $7 = -336h0m0s
+-- $2 = visit, $3 = -2160h0m0s, $5 = -2160h0m0s, $6 = -24h0m0s, $7 = -336h0m0s
 SELECT treatment AS cell, 0 AS period, concat_ws(',', sum(z0), sum(z1), sum(z2), sum(z3), sum(z4), sum(z5), sum(z0 * z0), sum(z0 * z1), sum(z0 * z2), sum(z0 * z3), sum(z0 * z4), sum(z0 * z5), sum(z1 * z1), sum(z1 * z2), sum(z1 * z3), sum(z1 * z4), sum(z1 * z5), sum(z2 * z2), sum(z2 * z3), sum(z2 * z4), sum(z2 * z5), sum(z3 * z3), sum(z3 * z4), sum(z3 * z5), sum(z4 * z4), sum(z4 * z5), sum(z5 * z5)) AS moments
 FROM (SELECT unit_key, treatment, exposed, least(recent, 2000000000)::bigint AS z0, least(events, 1)::bigint AS z1, least(events, 2000000000)::bigint AS z2, floor(sqrt(least(events, 2000000000) * 10000))::bigint AS z3, least(greatest(amount, -2000000000), 2000000000)::bigint AS z4, floor(sqrt(greatest(least(greatest(amount, -2000000000), 2000000000), 0) * 100))::bigint AS z5 FROM (
     SELECT unit_key, treatment, exposed, count(*) FILTER (WHERE is_counted) AS events, least(greatest(sum(amount), -9e15), 9e15)::bigint AS amount,
       count(*) FILTER (WHERE is_counted AND occurred_at >= exposed + $7::interval) AS recent
-    FROM (SELECT * FROM (
-        SELECT unit_key, treatment, exposed, occurred_at, true AS is_counted, floor(least(greatest(coalesce(value, 0), -20000000), 20000000) * 100)::bigint AS amount
+    FROM (
+      SELECT unit_key, treatment, exposed, occurred_at, true AS is_counted, floor(least(greatest(coalesce(value, 0), -20000000), 20000000) * 100)::bigint AS amount
+      FROM (
+        SELECT *, CASE WHEN late THEN 'after' WHEN occurred_at < exposed + $5::interval THEN 'outside' WHEN occurred_at >= exposed + $6::interval THEN 'outside' ELSE 'counts' END AS timing,
+          (abs(coalesce(value, 0)) > 1e+19) AS too_large, 0 AS period
         FROM (
-          SELECT *, CASE WHEN late THEN 'after' WHEN occurred_at < exposed + $5::interval THEN 'outside' WHEN occurred_at >= exposed + $6::interval THEN 'outside' ELSE 'counts' END AS timing,
-            (abs(coalesce(value, 0)) > 1e+19) AS too_large, 0 AS period
-          FROM (
-            SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.value, e.value::text::numeric AS digits, 0 AS scale
-            FROM event e JOIN (
-              SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
-                greatest(a.exposed_at, a.assigned_at) AS exposed
-              FROM (SELECT *, unit_key AS id FROM (
-                  SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
-                  FROM assignment a
-                  LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
-                  WHERE a.run_id = $1) s) a
-              WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
-            WHERE e.type = $2::text AND e.occurred_at >= a.exposed + $3::interval AND NOT (e.sender IS NOT DISTINCT FROM 3) AND (e.properties IS NOT NULL AND e.properties @> $4::jsonb)) seen) timed WHERE timing = 'counts') stored WHERE occurred_at >= '2026-02-01T00:00:00Z'::timestamptz) earlier
+          SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.value, e.value::text::numeric AS digits, 0 AS scale
+          FROM event e JOIN (
+            SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
+              greatest(a.exposed_at, a.assigned_at) AS exposed
+            FROM (SELECT *, unit_key AS id FROM (
+                SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
+                FROM assignment a
+                LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
+                WHERE a.run_id = $1) s) a
+            WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
+          WHERE e.type = $2::text AND e.occurred_at >= a.exposed + $3::interval AND e.occurred_at >= '2026-02-01T00:00:00Z'::timestamptz AND NOT (e.sender IS NOT DISTINCT FROM 3) AND (e.properties IS NOT NULL AND e.properties @> $4::jsonb)) seen) timed WHERE timing = 'counts') earlier
     GROUP BY unit_key, treatment, exposed) totals) history
 WHERE true
 GROUP BY 1, 2;

@@ -1,9 +1,9 @@
 -- $1 = banner
-SELECT r.id, ARRAY(SELECT key FROM treatment WHERE experiment_id = e.id ORDER BY no)
-FROM experiment e JOIN run r ON r.experiment_id = e.id
-WHERE e.key = $1 AND e.id <> (SELECT experiment_id FROM run WHERE id = $3)
-ORDER BY CASE WHEN r.started_at <= $2 THEN -r.no ELSE r.no END
-  LIMIT 1;
+SELECT r.id, r.no, ARRAY(SELECT key FROM treatment WHERE experiment_id = e.id ORDER BY no) AS treatments
+FROM run own, experiment e JOIN run r ON r.experiment_id = e.id
+WHERE own.id = $3 AND e.key = $1 AND e.id <> own.experiment_id AND (r.started_at <= $2 OR r.no = 1)
+  AND NOT EXISTS (SELECT FROM run later WHERE later.experiment_id = e.id AND later.no > r.no AND later.started_at <= own.started_at)
+ORDER BY r.no;
 
 -- $2 = blue, $3 = green
 SELECT array_agg(unit_key) AS keys, array_agg(value) AS texts FROM (SELECT * FROM (SELECT unit_key, coalesce(coalesce(source0_0.value), $5::text) AS value FROM (SELECT a.unit_key FROM (SELECT * FROM (
@@ -25,7 +25,7 @@ SELECT array_agg(unit_key) AS keys, array_agg(value) AS texts FROM (SELECT * FRO
           ) merged
           GROUP BY person, treatment, version) p) a WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion UNION ALL SELECT m.person FROM (SELECT unit_key FROM exclusion) listed JOIN alias m USING (unit_key)) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1 UNION ALL SELECT m.person FROM (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1) listed JOIN alias m USING (unit_key))) unit
     LEFT JOIN (
-      SELECT DISTINCT ON (a.unit_key) a.unit_key, CASE o.treatment WHEN 0 THEN $2::text WHEN 1 THEN $3::text END AS value
+      SELECT DISTINCT ON (a.unit_key) a.unit_key, CASE WHEN o.run_id = 2 AND o.treatment = 0 THEN $2::text WHEN o.run_id = 2 AND o.treatment = 1 THEN $3::text END AS value
       FROM assignment o JOIN (
         SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
           greatest(a.exposed_at, a.assigned_at) AS exposed
@@ -52,8 +52,8 @@ SELECT array_agg(unit_key) AS keys, array_agg(value) AS texts FROM (SELECT * FRO
             GROUP BY person, treatment, version) p JOIN alias m ON m.person = p.unit_key
         ) a
         WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion UNION ALL SELECT m.person FROM (SELECT unit_key FROM exclusion) listed JOIN alias m USING (unit_key)) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1 UNION ALL SELECT m.person FROM (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1) listed JOIN alias m USING (unit_key))) a ON a.id = o.unit_key
-      WHERE o.run_id = $4::integer AND NOT (false)
-      ORDER BY a.unit_key, o.assigned_at, o.treatment
+      WHERE o.run_id = ANY ($4::integer[]) AND NOT (false)
+      ORDER BY a.unit_key, o.run_id, o.assigned_at, o.treatment
     ) source0_0 USING (unit_key)) g LIMIT 2000000) listed;
 
 -- $2 = blue, $3 = green
@@ -76,7 +76,7 @@ SELECT count(*) FILTER (WHERE value <> '') AS known, count(*) AS units FROM (SEL
         ) merged
         GROUP BY person, treatment, version) p) a WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion UNION ALL SELECT m.person FROM (SELECT unit_key FROM exclusion) listed JOIN alias m USING (unit_key)) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1 UNION ALL SELECT m.person FROM (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1) listed JOIN alias m USING (unit_key))) unit
   LEFT JOIN (
-    SELECT DISTINCT ON (a.unit_key) a.unit_key, CASE o.treatment WHEN 0 THEN $2::text WHEN 1 THEN $3::text END AS value
+    SELECT DISTINCT ON (a.unit_key) a.unit_key, CASE WHEN o.run_id = 2 AND o.treatment = 0 THEN $2::text WHEN o.run_id = 2 AND o.treatment = 1 THEN $3::text END AS value
     FROM assignment o JOIN (
       SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
         greatest(a.exposed_at, a.assigned_at) AS exposed
@@ -103,8 +103,8 @@ SELECT count(*) FILTER (WHERE value <> '') AS known, count(*) AS units FROM (SEL
           GROUP BY person, treatment, version) p JOIN alias m ON m.person = p.unit_key
       ) a
       WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion UNION ALL SELECT m.person FROM (SELECT unit_key FROM exclusion) listed JOIN alias m USING (unit_key)) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1 UNION ALL SELECT m.person FROM (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1) listed JOIN alias m USING (unit_key))) a ON a.id = o.unit_key
-    WHERE o.run_id = $4::integer AND NOT (false)
-    ORDER BY a.unit_key, o.assigned_at, o.treatment
+    WHERE o.run_id = ANY ($4::integer[]) AND NOT (false)
+    ORDER BY a.unit_key, o.run_id, o.assigned_at, o.treatment
   ) source0_0 USING (unit_key)) unit;
 
 -- $4 = blue
@@ -140,7 +140,7 @@ FROM (SELECT *, NOT excluded AND ($7::boolean OR NOT conflicting) AS counts FROM
 GROUP BY 1, 2, 3
 ORDER BY 1, 2, 3;
 
--- $2 = visit, $4 = blue, $7 = -2160h0m0s, $9 = -2160h0m0s, $10 = -1m0s, $11 = -336h0m0s
+-- $2 = visit, $4 = blue, $7 = -2160h0m0s, $9 = -2160h0m0s, $10 = -24h0m0s, $11 = -336h0m0s
 SELECT treatment AS cell, 0 AS period, concat_ws(',', sum(z0), sum(z1), sum(z2), sum(z3), sum(z4), sum(z5), sum(z0 * z0), sum(z0 * z1), sum(z0 * z2), sum(z0 * z3), sum(z0 * z4), sum(z0 * z5), sum(z1 * z1), sum(z1 * z2), sum(z1 * z3), sum(z1 * z4), sum(z1 * z5), sum(z2 * z2), sum(z2 * z3), sum(z2 * z4), sum(z2 * z5), sum(z3 * z3), sum(z3 * z4), sum(z3 * z5), sum(z4 * z4), sum(z4 * z5), sum(z5 * z5)) AS moments
 FROM (SELECT unit_key, treatment, exposed, least(recent, 2000000000)::bigint AS z0, least(events, 1)::bigint AS z1, least(events, 2000000000)::bigint AS z2, floor(sqrt(least(events, 2000000000) * 10000))::bigint AS z3, least(greatest(amount, -2000000000), 2000000000)::bigint AS z4, floor(sqrt(greatest(least(greatest(amount, -2000000000), 2000000000), 0) * 100))::bigint AS z5 FROM (
     SELECT unit_key, treatment, exposed, count(*) FILTER (WHERE is_counted) AS events, least(greatest(sum(amount), -9e15), 9e15)::bigint AS amount,
@@ -448,6 +448,6 @@ FROM (SELECT coalesce(source0_0.value) AS value FROM (SELECT a.unit_key FROM (SE
           GROUP BY person, treatment, version) p JOIN alias m ON m.person = p.unit_key
       ) a
       WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion UNION ALL SELECT m.person FROM (SELECT unit_key FROM exclusion) listed JOIN alias m USING (unit_key)) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1 UNION ALL SELECT m.person FROM (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1) listed JOIN alias m USING (unit_key))) a ON a.id = o.unit_key
-    WHERE o.run_id = $3::integer AND NOT (false)
-    ORDER BY a.unit_key, o.assigned_at, o.treatment
+    WHERE o.run_id = ANY ($3::integer[]) AND NOT (false)
+    ORDER BY a.unit_key, o.run_id, o.assigned_at, o.treatment
   ) source0_0 USING (unit_key)) timing;

@@ -17,20 +17,20 @@ FROM (SELECT *, NOT excluded AND ($5::boolean OR NOT conflicting) AS counts FROM
 GROUP BY 1, 2, 3
 ORDER BY 1, 2, 3;
 
--- $4 = -1m0s, $8 = -1m0s, $10 = 5m0s, $11 = -1m0s, $12 = 999.999ms, $13 = 1ms, $14 = 999.999ms, $15 = -1m0s, $16 = -2160h0m0s, $17 = -1m0s, $18 = -336h0m0s, $19 = visit, $23 = -2160h0m0s, $27 = -2160h0m0s, $28 = -1m0s, $29 = -336h0m0s
+-- $4 = -24h0m0s, $8 = -24h0m0s, $9 = -2160h0m0s, $11 = 5m0s, $12 = -24h0m0s, $13 = 999.999ms, $14 = 1ms, $15 = 999.999ms, $16 = -24h0m0s, $17 = -2160h0m0s, $18 = -24h0m0s, $19 = -336h0m0s, $20 = visit, $24 = -2160h0m0s, $28 = -2160h0m0s, $29 = -24h0m0s, $30 = -336h0m0s
 SELECT treatment AS cell, 0 AS period, concat_ws(',', sum(z0), sum(z1), sum(z2), sum(z3), sum(z4), sum(z5), sum(z6), sum(z0 * z0), sum(z0 * z1), sum(z0 * z2), sum(z0 * z3), sum(z0 * z4), sum(z0 * z5), sum(z0 * z6), sum(z1 * z1), sum(z1 * z2), sum(z1 * z3), sum(z1 * z4), sum(z1 * z5), sum(z1 * z6), sum(z2 * z2), sum(z2 * z3), sum(z2 * z4), sum(z2 * z5), sum(z2 * z6), sum(z3 * z3), sum(z3 * z4), sum(z3 * z5), sum(z3 * z6), sum(z4 * z4), sum(z4 * z5), sum(z4 * z6), sum(z5 * z5), sum(z5 * z6), sum(z6 * z6)) AS moments
 FROM (SELECT unit_key, treatment, exposed, least(recent, 2000000000)::bigint AS z0, least(events, 1)::bigint AS z1, least(events, 2000000000)::bigint AS z2, floor(sqrt(least(events, 2000000000) * 10000))::bigint AS z3, least(greatest(amount, -2000000000), 2000000000)::bigint AS z4, floor(sqrt(greatest(least(greatest(amount, -2000000000), 2000000000), 0) * 100))::bigint AS z5, least(denominators, 2000000000)::bigint AS z6 FROM (
     SELECT unit_key, treatment, exposed, max(events) AS events, sum(amount)::bigint AS amount, max(recent) AS recent, max(denominators) AS denominators
     FROM (
       SELECT *, 0 AS denominators FROM (
         SELECT unit_key, treatment, exposed, count(*) FILTER (WHERE is_counted) AS events, least(greatest(sum(amount), -9e15), 9e15)::bigint AS amount,
-          count(*) FILTER (WHERE is_counted AND occurred_at >= exposed + $18::interval) AS recent
+          count(*) FILTER (WHERE is_counted AND occurred_at >= exposed + $19::interval) AS recent
         FROM (
           SELECT unit_key, treatment, exposed, placed_at AS occurred_at, stands AND NOT cancelled AS is_counted,
             CASE WHEN is_void THEN 0 ELSE items_total - coalesce(discounts, 0) END AS amount
           FROM (
-            SELECT *, CASE WHEN is_late OR placed_at > exposed + $15::interval THEN 'after' WHEN out_of_range THEN 'out of range'
-              WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < exposed + $16::interval THEN 'outside' WHEN placed_at >= exposed + $17::interval THEN 'outside'
+            SELECT *, CASE WHEN is_late OR placed_at > exposed + $16::interval THEN 'after' WHEN out_of_range THEN 'out of range'
+              WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < exposed + $17::interval THEN 'outside' WHEN placed_at >= exposed + $18::interval THEN 'outside'
               WHEN overruled OR NOT (stands OR comes_off) THEN 'corrected' ELSE 'counts' END AS fate,
               stands AND is_void AS cancelled
             FROM (SELECT *
@@ -40,12 +40,12 @@ FROM (SELECT unit_key, treatment, exposed, least(recent, 2000000000)::bigint AS 
                   SELECT *, items_total < 0 AND NOT overruled AND bool_or(stands AND items_total = 0) OVER whole IS NOT TRUE AS comes_off,
                     bool_or(stands AND (items_total = 0 AND (purchases > 1 OR (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OR refunds + items_total <= greatest(0, refunded_discounts + coalesce(discounts, 0)) AND refunds < 0)) OVER whole IS TRUE AS is_void
                   FROM (
-                    SELECT *, CASE WHEN first_at <= earliest + $10::interval THEN first_at
+                    SELECT *, CASE WHEN first_at <= earliest + $11::interval THEN first_at
                       ELSE coalesce(earliest, CASE WHEN order_id IS NULL THEN occurred_at END) END AS placed_at,
                       items_total >= 0 AND 1 = row_number() OVER (
                         PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late
                       ORDER BY overruled, items_total >= 0 DESC, items_total = 0 AND (occurred_at = latest OR sequence_at = last_sent) DESC,
-                        occurred_at >= latest - $10::interval DESC, sequence_at DESC, occurred_at DESC, id) AS stands
+                        occurred_at >= latest - $11::interval DESC, sequence_at DESC, occurred_at DESC, id) AS stands
                     FROM (
                       SELECT *, count(*) FILTER (WHERE came_first OR NOT overruled) OVER whole AS purchases,
                         sum(items_total) FILTER (WHERE items_total < 0 AND NOT overruled) OVER same_currency AS refunds,
@@ -59,14 +59,14 @@ FROM (SELECT unit_key, treatment, exposed, least(recent, 2000000000)::bigint AS 
                         FROM (
                           SELECT *, (sender > min(coalesce(sender, 1)) FILTER (WHERE items_total >= 0) OVER whole) IS TRUE AS distrusted,
                             (items_total >= 0 AND sequence_at < max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole
-                              OR items_total > 0 AND occurred_at + $14::interval < max(valid_from) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole AND is_unstamped AND valid_from IS NULL AND substr(id::text, 15, 1) <> '5') IS TRUE AS superseded,
+                              OR items_total > 0 AND occurred_at + $15::interval < max(valid_from) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole AND is_unstamped AND valid_from IS NULL AND substr(id::text, 15, 1) <> '5') IS TRUE AS superseded,
                             sequence_at = min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole AS sent_first,
                             sequence_at = coalesce(max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole,
                               min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole) AS came_first
                           FROM (
-                            SELECT *, (late OR sequence_at > exposed + $11::interval AND items_total >= 0 AND valid_from IS NULL
-                                AND sequence_at > min(sequence_at) FILTER (WHERE (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER (alike ORDER BY occurred_at RANGE BETWEEN $12::interval PRECEDING AND $12::interval FOLLOWING)
-                                AND sequence_at > min(sequence_at) FILTER (WHERE (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER alike + $13::interval) IS TRUE AS is_late
+                            SELECT *, (late OR sequence_at > exposed + $12::interval AND items_total >= 0 AND valid_from IS NULL
+                                AND sequence_at > min(sequence_at) FILTER (WHERE (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER (alike ORDER BY occurred_at RANGE BETWEEN $13::interval PRECEDING AND $13::interval FOLLOWING)
+                                AND sequence_at > min(sequence_at) FILTER (WHERE (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER alike + $14::interval) IS TRUE AS is_late
                             FROM (SELECT *, (greatest(items_total, discounts, 0) > 100000000000000 OR least(items_total, discounts, 0) < -100000000000000) AS out_of_range FROM (
                                 SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, coalesce(e.valid_from, e.occurred_at) > exposed + $8::interval AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.id, coalesce(e.created_at, e.received_at) AS sequence_at, e.created_at IS NULL AS is_unstamped, e.valid_from,
                                   e.items_total, e.discounts, e.currency, e.order_id, e.sender, e.value, e.value::text::numeric AS digits, 0 AS scale, e.properties ?| $2::text[] AS tells0, (e.properties IS NOT NULL AND e.properties @> $3::jsonb) AS told0
@@ -79,7 +79,7 @@ FROM (SELECT unit_key, treatment, exposed, least(recent, 2000000000)::bigint AS 
                                       LEFT JOIN (SELECT * FROM exposure WHERE imported_at IS NULL OR imported_at <= '2126-01-10T00:00:00Z'::timestamptz) x ON x.unit_key = a.unit_key AND x.run_id = $1
                                       WHERE a.run_id = $1) s) a
                                   WHERE a.exposed_at IS NOT NULL AND greatest(a.exposed_at, a.assigned_at) < $6::timestamptz AND a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM (SELECT * FROM assignment_conflict WHERE imported_at IS NULL OR imported_at <= '2126-01-10T00:00:00Z'::timestamptz) c WHERE run_id = $1) AND greatest(a.exposed_at, a.assigned_at) <= $7::timestamptz) a ON a.id = e.unit_key
-                                WHERE (e.type = 'purchase' OR e.type = '(moved purchase)' AND (e.valid_until > exposed + $4::interval OR e.valid_until > $5::timestamptz)) AND (e.valid_from > $5::timestamptz) IS NOT TRUE AND e.received_at <= $9::timestamptz) e) dated
+                                WHERE (e.type = 'purchase' OR e.type = '(moved purchase)' AND (e.valid_until > exposed + $4::interval OR e.valid_until > $5::timestamptz)) AND (e.valid_from > $5::timestamptz) IS NOT TRUE AND e.occurred_at >= a.exposed + $9::interval AND e.received_at <= $10::timestamptz) e) dated
                             WINDOW alike AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, items_total >= 0, coalesce(sender, 1))) sent
                           WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)
                         ) marked) seen
@@ -91,14 +91,14 @@ FROM (SELECT unit_key, treatment, exposed, least(recent, 2000000000)::bigint AS 
       UNION ALL
       SELECT unit_key, treatment, exposed, 0, 0, 0, events FROM (
         SELECT unit_key, treatment, exposed, count(*) FILTER (WHERE is_counted) AS events, least(greatest(sum(amount), -9e15), 9e15)::bigint AS amount,
-          count(*) FILTER (WHERE is_counted AND occurred_at >= exposed + $29::interval) AS recent
+          count(*) FILTER (WHERE is_counted AND occurred_at >= exposed + $30::interval) AS recent
         FROM (
           SELECT unit_key, treatment, exposed, occurred_at, true AS is_counted, floor(least(greatest(coalesce(value, 0), -20000000), 20000000) * 100)::bigint AS amount
           FROM (
-            SELECT *, CASE WHEN late THEN 'after' WHEN occurred_at < exposed + $27::interval THEN 'outside' WHEN occurred_at >= exposed + $28::interval THEN 'outside' ELSE 'counts' END AS timing,
+            SELECT *, CASE WHEN late THEN 'after' WHEN occurred_at < exposed + $28::interval THEN 'outside' WHEN occurred_at >= exposed + $29::interval THEN 'outside' ELSE 'counts' END AS timing,
               (abs(coalesce(value, 0)) > 1e+19) AS too_large, 0 AS period
             FROM (
-              SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, e.occurred_at > $22::timestamptz AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.value, e.value::text::numeric AS digits, 0 AS scale
+              SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, e.occurred_at > $23::timestamptz AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.value, e.value::text::numeric AS digits, 0 AS scale
               FROM event e JOIN (
                 SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
                   greatest(a.exposed_at, a.assigned_at) AS exposed
@@ -107,8 +107,8 @@ FROM (SELECT unit_key, treatment, exposed, least(recent, 2000000000)::bigint AS 
                     FROM (SELECT * FROM assignment WHERE imported_at IS NULL OR imported_at <= '2126-01-10T00:00:00Z'::timestamptz) a
                     LEFT JOIN (SELECT * FROM exposure WHERE imported_at IS NULL OR imported_at <= '2126-01-10T00:00:00Z'::timestamptz) x ON x.unit_key = a.unit_key AND x.run_id = $1
                     WHERE a.run_id = $1) s) a
-                WHERE a.exposed_at IS NOT NULL AND greatest(a.exposed_at, a.assigned_at) < $20::timestamptz AND a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM (SELECT * FROM assignment_conflict WHERE imported_at IS NULL OR imported_at <= '2126-01-10T00:00:00Z'::timestamptz) c WHERE run_id = $1) AND greatest(a.exposed_at, a.assigned_at) <= $21::timestamptz) a ON a.id = e.unit_key
-              WHERE e.type = $19::text AND e.occurred_at >= a.exposed + $23::interval AND (true AND (e.properties ?| $24::text[] IS NOT TRUE OR (e.properties IS NOT NULL AND e.properties @> $25::jsonb))) AND e.received_at <= $26::timestamptz) seen) timed WHERE timing = 'counts') earlier
+                WHERE a.exposed_at IS NOT NULL AND greatest(a.exposed_at, a.assigned_at) < $21::timestamptz AND a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM (SELECT * FROM assignment_conflict WHERE imported_at IS NULL OR imported_at <= '2126-01-10T00:00:00Z'::timestamptz) c WHERE run_id = $1) AND greatest(a.exposed_at, a.assigned_at) <= $22::timestamptz) a ON a.id = e.unit_key
+              WHERE e.type = $20::text AND e.occurred_at >= a.exposed + $24::interval AND (true AND (e.properties ?| $25::text[] IS NOT TRUE OR (e.properties IS NOT NULL AND e.properties @> $26::jsonb))) AND e.received_at <= $27::timestamptz) seen) timed WHERE timing = 'counts') earlier
         GROUP BY unit_key, treatment, exposed) other
     ) together
     GROUP BY unit_key, treatment, exposed) totals) history

@@ -37,7 +37,7 @@ const basicMetrics = `
 
 // propertyMetrics mostly apply rules, properties and distinct values to orders, because each path sends orders differently.
 const propertyMetrics = `
-{"key": "pricey_sales", "kind": "sales", "event": "purchase", "filter": "price >= 50 || !(device == 'mobile')"},
+{"key": "large_sales", "kind": "sales", "event": "purchase", "filter": "items_total > 5000 && currency == 'EUR' || discounts == 0"},
 {"key": "pricey_share", "kind": "count", "event": "purchase", "filter": "price > 19.9", "per": "purchase", "per_filter": "'plan' in attributes"},
 {"key": "views_per_order", "kind": "count", "event": "view", "per": "purchase", "filter": "'price' in attributes && device != 'desktop'"},
 {"key": "order_prices", "kind": "mean", "event": "purchase", "property": "price"},
@@ -60,6 +60,8 @@ const regularMetricsJSON = `[
 {"key": "pricey_view_share", "kind": "count", "event": "view", "where": {"device": "mobile"}, "filter": "price > 19.9", "per": "view", "per_filter": "true"},
 {"key": "average_rating", "kind": "mean", "event": "rating", "per": "rating", "skip_unsigned": true},
 {"key": "rating_per_member", "kind": "mean", "event": "rating", "per": "rating", "per_filter": "member"},
+{"key": "good_ratings", "kind": "count", "event": "rating", "filter": "value > 4 || value == 2"},
+{"key": "good_views_per_rating", "kind": "count", "event": "view", "per": "rating", "filter": "member || value == 2"},
 {"key": "view_prices", "kind": "mean", "event": "view", "property": "price", "window": {"to_hours": 120}},
 {"key": "average_order_price", "kind": "mean", "event": "purchase", "property": "price", "per": "purchase"},
 {"key": "viewed_prices", "kind": "distinct", "event": "view", "property": "price", "skip_unsigned": true, "cap": 4},
@@ -71,7 +73,7 @@ const regularMetricsJSON = `[
 {"key": "later_days", "kind": "active_days", "event": "session", "window": {"from_hours": 24, "to_hours": 168}},
 {"key": "returning", "kind": "retention", "event": "session", "filter": "!member", "window": {"from_hours": 24, "to_hours": 168}},
 {"key": "checkout", "kind": "funnel", "steps": ["session", "view"], "step_filters": ["", "price <= 50"], "event": "purchase"},
-{"key": "median_price", "kind": "quantile", "event": "view", "property": "price", "quantile": 0.5, "filter": "!member"},
+{"key": "median_price", "kind": "quantile", "event": "view", "property": "price", "quantile": 0.5, "filter": "!member || !zip"},
 {"key": "median_order", "kind": "order_quantile", "event": "purchase", "quantile": 0.5, "filter": "price <= 50"}
 ]`
 
@@ -83,7 +85,7 @@ const fewMetricsJSON = `[
 ]`
 
 var (
-	isMember = shopmodel.Is("member", true)
+	isMember = shopmodel.Boolean("member")
 	hasPlan  = shopmodel.Has("plan")
 )
 
@@ -101,6 +103,12 @@ var rules = map[string]shopmodel.Rule{
 	`member || zip in [1067, '10115']`:             shopmodel.Or(isMember, shopmodel.Is("zip", 1067, "10115")),
 	`!('plan' in attributes) || price < 50`:        shopmodel.Or(shopmodel.Not(hasPlan), priceIs(func(p float64) bool { return p < 50 })),
 	`'price' in attributes && device != 'desktop'`: shopmodel.And(shopmodel.Has("price"), shopmodel.Not(shopmodel.Is("device", "desktop"))),
+
+	`!member || !zip`:         shopmodel.Or(shopmodel.Not(isMember), shopmodel.Not(shopmodel.Boolean("zip"))),
+	`member || value == 2`:    shopmodel.Or(isMember, shopmodel.Is("value", 2)),
+	`value > 4 || value == 2`: shopmodel.Or(shopmodel.Number("value", func(v float64) bool { return v > 4 }), shopmodel.Is("value", 2)),
+	`items_total > 5000 && currency == 'EUR' || discounts == 0`: shopmodel.Or(
+		shopmodel.And(shopmodel.Number("items_total", func(v float64) bool { return v > 5000 }), shopmodel.Is("currency", "EUR")), shopmodel.Is("discounts", 0)),
 
 	`price >= 50 || !(device == 'mobile')`: shopmodel.Or(priceIs(func(p float64) bool { return p >= 50 }), shopmodel.Not(shopmodel.Is("device", "mobile"))),
 }

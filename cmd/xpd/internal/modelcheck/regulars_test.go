@@ -220,8 +220,8 @@ func (f *fixture) playRegulars(customers []*regular) (found []mismatch) {
 	f.startForRegulars(client.Definition{Key: plainKey, SkipVarianceReduction: true}, fewMetricsJSON)
 	f.enrollRegulars(customers, banner)
 	f.clock.set(stoppedAt, 0)
-	for key := range regularChecks {
-		testkit.Must(f.client.StopExperiment(ctx, key, experiment.Outcome{}, 0))(f.t)
+	for key := range regularChecks { // A stop through the API computes a report, which a slow machine would store before the events arrive.
+		testkit.Must(f.node.Store.MoveExperiment(ctx, key, experiment.StateStopped, 0))(f.t)
 	}
 	f.clock.set(endOfRound(lastRound), time.Microsecond)
 	f.deliverRegulars(customers, startedAt, endOfTime)
