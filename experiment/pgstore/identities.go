@@ -90,12 +90,18 @@ func (k unitState) canonical(unit experiment.UnitKey) experiment.UnitKey {
 
 // assignmentKey returns the key under which the unit's assignment in a run is stored, or would be stored.
 func (k unitState) assignmentKey(unit experiment.UnitKey, run int32) experiment.UnitKey {
+	return k.decisionKey(k.canonical(unit), run)
+}
+
+// decisionKey is assignmentKey for an assignment that an SDK has made. A new row keeps the ID that the SDK has named, because a later merge
+// can overtake the assignment. Reports would otherwise count the history of an account to which the treatment has led.
+func (k unitState) decisionKey(unit experiment.UnitKey, run int32) experiment.UnitKey {
 	if k.identity != nil {
 		if id, ok := k.identity.assignmentKeys[run]; ok {
 			return id
 		}
 	}
-	return k.canonical(unit)
+	return unit
 }
 
 // aliasFollower invalidates the cached identities that gained an ID on another node.

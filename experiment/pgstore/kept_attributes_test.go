@@ -88,3 +88,21 @@ func TestKeptAttributes_sentBySDKs(t *testing.T) {
 		a.wantKept(user, experiment.KeptAttributes{"country": "DE"})
 	}
 }
+
+// Reports read the history of the ID that holds the assignment, so that ID must not depend on the order of arrival.
+func TestDecisions_keepTheirIDIfAMergeOvertakesThem(t *testing.T) {
+	t.Parallel()
+	a := newArrivals(t)
+	a.startKeeping("country")
+	for user, isMergedFirst := range map[int]bool{1: false, 2: true} {
+		d := decided(user, 10, "button")
+		d[0].Unit = visitor(user)
+		if isMergedFirst {
+			mustAlias(t, a.Store, visitor(user), storetest.User(user))
+		}
+		testkit.Must(a.Leases().Write(t.Context(), d))(t)
+		mustAlias(t, a.Store, visitor(user), storetest.User(user))
+		a.wantRows(1, "assignment JOIN unit ON key = unit_key WHERE id = '"+visitor(user).ID+"'")
+	}
+	a.wantRows(2, "assignment")
+}

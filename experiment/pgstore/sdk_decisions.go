@@ -227,7 +227,7 @@ func (w *decisionWriter) plan(ctx context.Context, d experiment.Decided, state u
 		case !w.exclusive && (fit.Late || known.Person != nil): // A node would not make this assignment now, or the unit has merged IDs.
 			deferred.Treatments = append(deferred.Treatments, g)
 		default:
-			k := rowKey{state.assignmentKey(key, row.RunID), row.RunID}
+			k := rowKey{state.decisionKey(d.Unit.Key(), row.RunID), row.RunID}
 			if _, isRepeat := w.pending[k]; isRepeat {
 				w.Present++
 			}
@@ -249,7 +249,7 @@ func (w *decisionWriter) trackOverridden(d experiment.Decided, state unitState, 
 	for _, g := range d.Treatments {
 		if since := overriddenSince(w.snap, g.Experiment, d.Unit, known, w.now); since != nil {
 			run, _ := w.snap.Run(g.Experiment)
-			w.overridden[rowKey{state.assignmentKey(d.Unit.Key(), run), run}] = since
+			w.overridden[rowKey{state.decisionKey(d.Unit.Key(), run), run}] = since
 		}
 	}
 }
