@@ -103,7 +103,7 @@ func evaluate(f *eventfilter.Filter, properties map[string]any) int {
 		return truthOf(slices.Contains(f.Texts, property.Format(value)))
 	}
 	n, _ := strconv.ParseFloat(property.Format(value), 64)
-	return truthOf(map[eventfilter.Operator]bool{"<": n < f.Number, "<=": n <= f.Number, ">": n > f.Number, ">=": n >= f.Number}[f.Operator])
+	return truthOf(map[string]bool{"<": n < f.Number, "<=": n <= f.Number, ">": n > f.Number, ">=": n >= f.Number}[string(f.Operator)])
 }
 
 type generator struct{ *rand.Rand }

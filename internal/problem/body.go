@@ -9,6 +9,7 @@ import (
 	"io"
 	"mime"
 	"net/http"
+	"reflect"
 	"slices"
 	"strconv"
 	"strings"
@@ -112,7 +113,11 @@ func Unmarshal(data []byte, v any) error {
 
 func jsonProblem(err error) *Problem {
 	if e, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
-		return &Problem{Kind: Invalid(), Detail: "a JSON " + e.Value + " is not valid for this field", Field: jsonPath(e.Field)}
+		detail := "a JSON " + e.Value + " is not valid for this field"
+		if e.Value == "bool" && e.Type.Kind() == reflect.String {
+			detail += ": put the value in quotes"
+		}
+		return &Problem{Kind: Invalid(), Detail: detail, Field: jsonPath(e.Field)}
 	}
 	if e, ok := errors.AsType[*json.SyntaxError](err); ok {
 		return &Problem{Kind: BadJSON(), Detail: fmt.Sprintf("%s at byte %d", e.Error(), e.Offset)}

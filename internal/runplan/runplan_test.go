@@ -12,11 +12,11 @@ func TestSchedule(t *testing.T) {
 	t.Parallel()
 	const day = 24 * time.Hour
 	now := time.Date(2026, time.March, 10, 12, 0, 0, 0, time.UTC)
-	in := func(days time.Duration) *time.Time { return new(now.Add(days * day)) }
+	in := func(days int) *time.Time { return new(now.AddDate(0, 0, days)) }
 	for _, c := range []struct {
 		name            string
 		start, end      *time.Time
-		days, endsAfter time.Duration
+		days, endsAfter int
 	}{
 		{"no schedule", nil, nil, 28, 28},
 		{"an end", nil, in(10), 10, 10},
@@ -27,8 +27,8 @@ func TestSchedule(t *testing.T) {
 		{"an end now", nil, in(0), 28, 28},
 		{"an end before the start", in(5), in(4), 28, 33},
 	} {
-		if got := runplan.Duration(c.start, c.end, now); got != c.days*day {
-			t.Errorf("%s: Duration = %v, want %v", c.name, got, c.days*day)
+		if got := runplan.Duration(c.start, c.end, now); got != time.Duration(c.days)*day {
+			t.Errorf("%s: Duration = %v, want %d days", c.name, got, c.days)
 		}
 		if got, want := runplan.ExpectedEnd(c.start, c.end, now), *in(c.endsAfter); !got.Equal(want) {
 			t.Errorf("%s: ExpectedEnd = %v, want %v", c.name, got, want)

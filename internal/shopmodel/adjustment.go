@@ -217,7 +217,7 @@ func estimateSquaredError(group []observation) float64 {
 
 // dropEmpty returns the units that a ratio does not omit.
 func dropEmpty(group []observation) []observation {
-	return slices.DeleteFunc(slices.Clone(group), observation.isEmpty)
+	return slices.DeleteFunc(slices.Clone(group), isEmpty)
 }
 
 func groupBy[K comparable](all []observation, key func(observation) K) map[K][]observation {

@@ -95,10 +95,10 @@ func (m Metric) omits(o observation) bool {
 	if m.isQuantile() {
 		return len(o.values) == 0
 	}
-	return o.isEmpty()
+	return isEmpty(o)
 }
 
-func (o observation) isEmpty() bool { return o.per == 0 && o.value == 0 }
+func isEmpty(o observation) bool { return o.per == 0 && o.value == 0 }
 
 // eventsBetween returns the unit's events that the metric may use, from the first time until before the second, which can be zero.
 func (m Metric) eventsBetween(u Unit, from, to time.Time) (events []Event) {

@@ -29,7 +29,7 @@ func SplitDimensions(by string) []string {
 // CheckDimensions returns an *experiment.InvalidError unless by is empty, or names one or two dimensions.
 func CheckDimensions(by string) error {
 	dimensions := SplitDimensions(by)
-	reason := ""
+	var reason string
 	switch {
 	case len(dimensions) > 2 || slices.Contains(dimensions, ""):
 		reason = "must name one dimension, or two dimensions with a comma between them, such as device,country"

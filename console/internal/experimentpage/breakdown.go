@@ -89,7 +89,7 @@ func serveBreakdown(v *web.Visit) error {
 		}
 		page.fill(*r, unit, v.Request.FormValue("metric"))
 	}
-	return v.ShowOrPart("breakdown", "Breakdown of "+e.Title(), page)
+	return v.ShowOrPart("breakdown", "Breakdown of "+e.Title(), &page)
 }
 
 // experimentWithUnit returns the experiment that the URL names, and its unit type.

@@ -50,10 +50,10 @@ func runTogether(a, b client.Experiment) bool {
 }
 
 // ByText returns the dimensions in words.
-func (p breakdownPage) ByText() string { return content.DescribeDimensions(p.By) }
+func (p *breakdownPage) ByText() string { return content.DescribeDimensions(p.By) }
 
 // Grouping says how each dimension groups the units.
-func (p breakdownPage) Grouping() (sentences []string) {
+func (p *breakdownPage) Grouping() (sentences []string) {
 	for _, d := range content.SplitDimensions(p.By) {
 		key, isExperiment := strings.CutPrefix(d, content.ExperimentPrefix)
 		switch {

@@ -79,7 +79,7 @@ func (s *retailShop) chooseLoss() float64 {
 		for range draws {
 			s.addUser(random, &arm, loss) // Each loss gets the same users.
 		}
-		return arm.sum / draws, arm.squares/draws - math.Pow(arm.sum/draws, 2)
+		return arm.sum / draws, arm.squares/draws - arm.sum*arm.sum/draws/draws
 	}
 	drift, _ := findDrift(experiment.RunMethod{}, s.traffic, 50_000)
 	mean, variance := describe(0)

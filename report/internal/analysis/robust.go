@@ -48,14 +48,16 @@ func addRobustTest(t *testSpec, metricMethod method, m experiment.Metric, strata
 		}
 		return r, err
 	}
-	if t.isRegressed && m.Kind.Traits().Share {
-		t.test = limitAdjustedLoss(t.test)
-	}
+	limitAdjustedLoss(t, m)
 }
 
 // limitAdjustedLoss keeps the adjusted lift of a rate from falling below -100 %, as its interval does.
-func limitAdjustedLoss(test testFunc) testFunc {
-	return func(alpha float64) (*content.Comparison, error) {
+func limitAdjustedLoss(t *testSpec, m experiment.Metric) {
+	if !t.isRegressed || !m.Kind.Traits().Share {
+		return
+	}
+	test := t.test
+	t.test = func(alpha float64) (*content.Comparison, error) {
 		c, err := test(alpha)
 		if err == nil {
 			c.Adjusted.Lift.Estimate.Value = max(c.Adjusted.Lift.Estimate.Value, -1)

@@ -50,7 +50,7 @@ func TestTuning_limitsSampleSize(t *testing.T) {
 	for _, units := range []int64{5000, 50_000, 500_000, 5_000_000} {
 		measure := func(name string, tuned int64) (times float64) {
 			drift, falsePositives := findDrift(experiment.RunMethod{TunedUnits: tuned}, units, experiments)
-			times = math.Pow(drift/fixedHorizonDrift, 2)
+			times = drift * drift / fixedHorizonDrift / fixedHorizonDrift
 			t.Logf("%7d units, %-26s tuned to %8d: %.2f times the fixed-horizon size, type I error %.2f %%", units, name+",", tuned, times, 100*falsePositives)
 			if falsePositives > experiment.DefaultAlpha {
 				t.Errorf("%d units, %s: the type I error is too high", units, name)

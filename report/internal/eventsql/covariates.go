@@ -115,16 +115,16 @@ func covariateProductsSQL(s Scope, m experiment.Metric) string {
 
 // momentsSQL selects the sums of the covariates and of their products, by the cell and by the period in which the units start to count.
 func momentsSQL(q *Query, s Scope, m experiment.Metric) string {
-	sums := eachCovariate(m, func(z string) string { return `sum(` + z + `)` })
+	sums := []string{eachCovariate(m, func(z string) string { return `sum(` + z + `)` })}
 	for _, p := range regression.Pairs(analysis.CountCovariates(m)) {
-		sums += fmt.Sprintf(`, sum(z%d * z%d)`, p[0], p[1])
+		sums = append(sums, fmt.Sprintf(`sum(z%d * z%d)`, p[0], p[1]))
 	}
 	c, isMature := s.filterFor(m), `true`
 	if c.maturesAfter > 0 {
 		isMature = `exposed < ` + q.Arg(s.WindowCutoff(c.maturesAfter), "timestamptz")
 	}
 	return `
-SELECT treatment AS cell, ` + periodSQL(q, s, c, `exposed`) + ` AS period, concat_ws(',', ` + sums + `) AS moments
+SELECT treatment AS cell, ` + periodSQL(q, s, c, `exposed`) + ` AS period, concat_ws(',', ` + strings.Join(sums, ", ") + `) AS moments
 FROM (` + covariatesSQL(q, s, m) + `) history
 WHERE ` + isMature + `
 GROUP BY 1, 2`

@@ -181,16 +181,16 @@ type otherRun struct {
 
 // treatmentNameSQL names the treatment of the assignment o. Each run randomizes anew, so the name includes the run if there are several.
 func treatmentNameSQL(q *Query, runs []otherRun) string {
-	sql := `CASE`
+	var branches []string
 	for _, run := range runs {
 		for no, name := range run.Treatments {
 			if len(runs) > 1 {
 				name += fmt.Sprintf(" (run %d)", run.No)
 			}
-			sql += fmt.Sprintf(` WHEN o.run_id = %d AND o.treatment = %d THEN %s`, run.ID, no, q.Arg(name, "text"))
+			branches = append(branches, fmt.Sprintf(`WHEN o.run_id = %d AND o.treatment = %d THEN %s`, run.ID, no, q.Arg(name, "text")))
 		}
 	}
-	return sql + ` END`
+	return `CASE ` + strings.Join(branches, " ") + ` END`
 }
 
 // findOtherTreatments returns the source for the units' earliest treatments in another experiment.

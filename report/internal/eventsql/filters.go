@@ -70,15 +70,16 @@ SELECT count(*) AS events, count(*) FILTER (WHERE `+filter.eventRuleSQL(q)+`) AS
 	if err != nil || counts.Events == 0 || counts.Matching > 0 {
 		return "", err
 	}
-	text := fmt.Sprintf("The exposed units have %s, and none matches %s.", words.CountNoun(counts.Events, c.events.event+" event"), strings.Join(strings.Fields(rule), " "))
+	events := words.CountNoun(counts.Events, c.events.event+" event")
+	sentences := []string{fmt.Sprintf("The exposed units have %s, and none matches %s.", events, strings.Join(strings.Fields(rule), " "))}
 	for _, name := range filter.listPrintedProperties() {
 		values, err := c.explainCondition(ctx, name)
 		if err != nil {
 			return "", err
 		}
-		text += " " + values
+		sentences = append(sentences, values)
 	}
-	return text, nil
+	return strings.Join(sentences, " "), nil
 }
 
 // filterCheck compares a filter with the events of one type that the exposed units had after their exposure.

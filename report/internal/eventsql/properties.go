@@ -2,6 +2,7 @@ package eventsql
 
 import (
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -77,7 +78,7 @@ func (c eventFilter) ruleSQL(q *Query, valueSQL func(name string) string) string
 	convert = func(f *eventfilter.Filter) string {
 		switch f.Operator {
 		case eventfilter.And, eventfilter.Or:
-			parts := []string{map[eventfilter.Operator]string{eventfilter.And: `true`, eventfilter.Or: `false`}[f.Operator]}
+			parts := []string{strconv.FormatBool(f.Operator == eventfilter.And)} // the result without any parts
 			for _, part := range f.Parts {
 				parts = append(parts, convert(part))
 			}

@@ -87,22 +87,23 @@ func (r *session) readMoments(ctx context.Context, m experiment.Metric) (out []m
 
 // covariateSumsSQL returns the last columns of histogramSQL: the sum of each covariate over the row's units, or over its converted units if m
 // is a proportion.
-func covariateSumsSQL(m experiment.Metric) (sql string) {
-	for i := range analysis.CountCovariates(m) {
-		if m.Kind.Traits().Share {
-			sql += fmt.Sprintf(`, sum(z%d * n0)`, i)
-		} else {
-			sql += fmt.Sprintf(`, sum(z%d)`, i)
-		}
+func covariateSumsSQL(m experiment.Metric) string {
+	if m.Kind.Traits().Share {
+		return eachCovariate(m, `, sum(z%d * n0)`)
 	}
-	return sql
+	return eachCovariate(m, `, sum(z%d)`)
+}
+
+// eachCovariate repeats a format with the number of each covariate.
+func eachCovariate(m experiment.Metric, format string) string {
+	var b strings.Builder
+	for i := range analysis.CountCovariates(m) {
+		fmt.Fprintf(&b, format, i)
+	}
+	return b.String()
 }
 
 // joinCovariatesSQL returns a join that adds the covariates to a FROM item with the column person.
 func joinCovariatesSQL(m experiment.Metric) string {
-	columns := `person`
-	for i := range analysis.CountCovariates(m) {
-		columns += fmt.Sprint(`, z`, i)
-	}
-	return ` ALL LEFT JOIN (SELECT ` + columns + ` FROM xpd_history) AS history USING (person)`
+	return ` ALL LEFT JOIN (SELECT person` + eachCovariate(m, `, z%d`) + ` FROM xpd_history) AS history USING (person)`
 }

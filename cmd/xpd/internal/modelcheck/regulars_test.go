@@ -317,7 +317,7 @@ func (f *fixture) assignAndExpose(r request) shopmodel.Exposure {
 
 // deliverRegulars imports the facts from the first time until before the second.
 func (f *fixture) deliverRegulars(customers []*regular, from, to time.Time) {
-	messages := map[channel][]message{}
+	messages := make(map[channel][]message)
 	for _, c := range customers {
 		for _, m := range listMessages(c.story) {
 			if !m.sentAt.Before(from) && m.sentAt.Before(to) {
