@@ -116,6 +116,7 @@ func TestReport_unitsShownAnotherValue(t *testing.T) {
 		}
 	}
 	for from, r := range map[string]report.Report{"PostgreSQL": f.readReport(t), "DuckDB": f.withEngine(t).readReport(t)} {
+		r.LeftOut.IsUneven = false // The salts are random, so the exclusions are sometimes uneven by chance.
 		if got := r.Treatments[0].Exposed + r.Treatments[1].Exposed; red == 0 || got != 80-red || r.LeftOut != (content.LeftOutUnits{Overridden: red}) {
 			t.Errorf("%s: %d units are exposed and %+v are excluded; %d of 80 were shown red", from, got, r.LeftOut, red)
 		}

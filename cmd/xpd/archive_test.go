@@ -119,6 +119,8 @@ func (s *archiveFixture) startExperiment(t *testing.T, key string, at time.Time,
 		t.Fatal(err)
 	}
 	s.moveExperiment(t, key, experiment.StateRunning)
+	// The number of months that 90 days of history touch would depend on today's date.
+	s.exec(t, `UPDATE run SET history_since = '`+at.Format(time.RFC3339)+`' WHERE id = (SELECT max(id) FROM run)`)
 	in := experiment.AssignmentImport{Experiment: key, UnitType: "user", Exposed: true}
 	for i := range 200 {
 		in.Rows = append(in.Rows, experiment.ImportedAssignment{Unit: person(i), Treatment: []string{"blue", "green"}[i%2], At: at.Add(time.Duration(i) * time.Hour)})

@@ -42,7 +42,7 @@ func TestPower(t *testing.T) {
 		t.Fatal(err)
 	}
 	want := `
-To detect a lift of 10 %, run the experiment for up to 31 days. With the default
+To detect a lift of 10 %, run the experiment for up to 27 days. With the default
 sequential test, you can check the results at any time and stop as soon as they
 are significant. A fixed-horizon test (fixed_horizon), which is evaluated once,
 at the end, takes 14 days.
@@ -55,26 +55,25 @@ Assuming 6,000 new units a day, a control conversion rate of 4 %, weights 1:1,
 effect) is 80 %.
 
 minimum detectable lift           units     sequential  fixed-horizon
-after 1 week                     42,000         20.3 %         13.8 %
-after 2 weeks                    84,000         14.5 %         9.69 %
-after 4 weeks                   168,000         10.4 %         6.81 %
-after 8 weeks                   336,000         7.48 %         4.79 %
+after 1 week                     42,000         19.4 %         13.8 %
+after 2 weeks                    84,000         13.7 %         9.69 %
+after 4 weeks                   168,000         9.77 %         6.81 %
+after 8 weeks                   336,000         7.02 %         4.79 %
 
 for a lift of 10 %                          sequential  fixed-horizon
-units                                          182,796         78,950
-as planned                                     31 days        14 days
+units                                          160,047         78,950
+as planned                                     27 days        14 days
 
-CUPED: adjusting for each unit's behavior in the 14 days before its exposure
-(baseline_days), with a correlation of 0.5 (an example value: to measure it,
-choose an experiment with a CUPED metric). To use CUPED for a conversion, define
-the equivalent metric of kind count with a cap of 1.
-without                                        31 days        14 days
-with                                           23 days        10 days
+CUPED: adjusting for each unit's behavior in the 14 days before its exposure,
+with a correlation of 0.5 (an example value: to measure it, choose an experiment
+whose units have earlier events).
+without                                        27 days        14 days
+with                                           20 days        10 days
 
 Factorial design: varying 2 factors together instead of testing each change as
 its own treatment. Every unit then contributes to all factors.
-without                                        51 days        24 days
-with                                           34 days        16 days
+without                                        45 days        24 days
+with                                           30 days        16 days
 
 Run the experiment for full weeks, because users behave differently on weekends.
 The plan assumes the same number of new units every day. In practice the number

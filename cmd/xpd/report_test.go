@@ -53,7 +53,7 @@ change vs control  green
 	}
 	for want, args := range map[string][]string{
 		"require --history": {"--csv"}, "cannot be combined with --history": {"--history", "--days", "3"},
-		"--by takes one property": {"--by", "device", "--by", "items"},
+		"--by can be given only once": {"--by", "device", "--by", "items"},
 	} {
 		if _, err := runAt(t, &s, "", append([]string{"report", "gate"}, args...)...); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%v = %v, want %q", args, err, want)

@@ -58,9 +58,11 @@ experiments:
     fixed_horizon: true
     expected_units: 1000
     significance_level: 0.1
+    skip_variance_reduction: true
+    keep_attributes: [country, "no"]
     metrics:
       - {key: orders, shared: true, guardrail: true, margin: 0.02, on_harm: switch_off}
-      - {key: sales, kind: sales, event: purchase, lower_is_better: true, skip_unsigned: true, cap: 5000.5, per: purchase}
+      - {key: sales, kind: sales, event: purchase, lower_is_better: true, skip_unsigned: true, cap: 5000.5, per: purchase, filter: 'plan != "free"', per_filter: "true"}
       - {key: minutes, kind: mean, event: visit, observed: true, cap_quantile: 0.99, baseline_days: 14, where: {device: mobile}, window: {from_hours: 24, to_hours: 48}}
-      - {key: funnel, kind: funnel, event: purchase, steps: [view]}
-      - {key: slowest, kind: quantile, event: load, quantile: 0.95}
+      - {key: funnel, kind: funnel, event: purchase, steps: [view, cart], step_filters: ["", "!gift"]}
+      - {key: slowest, kind: quantile, event: load, quantile: 0.95, property: paint}
