@@ -54,7 +54,7 @@ func checkResults(tab context.Context, t *testing.T, cluster *localcluster.Clust
 			press("Breakdowns"), press("device"), see("Results by device"), see("mobile"), see("112 of 350"), see("The effect of “Tomorrow” on Buyers depends on device"), accessible(t),
 			press("Value"), holds(`document.querySelector("tbody tr").innerText.includes("49 of 350")`),
 			press("country"), see("There is no evidence that the effect of “Tomorrow” on Buyers depends on country"),
-			fill("Event property", "planet"), press("Show breakdown"), see(`has the property "planet"`),
+			fill("Dimension", "planet"), press("Show breakdown"), see(`has the property "planet"`),
 			press("first 7 days"), see("Day 7"), press("Sales"), see("0.00 EUR"), see("Day 7"),
 		}},
 		{"factor effects", []act{chromedp.Navigate(page + "look"), see("Factor effects"), see("green vs. blue"), see("+15 points"), accessible(t)}},
