@@ -1,6 +1,7 @@
 package report
 
 import (
+	"math"
 	"slices"
 	"time"
 
@@ -28,7 +29,7 @@ const (
 func (r *reading) chooseMinInterval(units int64) time.Duration {
 	// A small result must include the latest events even on a busy host, so it is stored only if requests are about to time out.
 	isSmall := units < r.o.StoreAbove/5 && r.took < DefaultTimeout/2
-	if units < r.o.StoreAbove && (r.took < slowThreshold || isSmall) {
+	if r.o.StoreAbove == math.MaxInt64 || units < r.o.StoreAbove && (r.took < slowThreshold || isSmall) {
 		return 0
 	}
 	if r.engine == content.FromDuckDB {

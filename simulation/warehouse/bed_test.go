@@ -206,6 +206,7 @@ func (b *bed) reportWithin(timeout time.Duration, house bool, s report.Settings)
 
 func (b *bed) report(house bool, s report.Settings) report.Report {
 	b.t.Helper()
+	b.exec(`DELETE FROM report_result`) // A busy machine makes a report slow enough to be stored, and the other source would return it.
 	r, err := b.reportWithin(time.Hour, house, s)
 	testkit.NoError(b.t, err)
 	return r
