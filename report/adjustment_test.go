@@ -120,7 +120,7 @@ func TestAdjustment_ignoresEventsOutsideTheHistory(t *testing.T) {
 		today := s.now().Truncate(day)
 		s.simulateRegulars()
 		total := func(at time.Time) (events []experiment.Event) {
-			for _, id := range units("b1-", 110)[90:] {
+			for _, id := range units("b2-", 110)[90:] {
 				e := purchase(id, at, 500, "EUR")
 				e.Order = "old-" + id
 				events = append(events, e)
@@ -130,7 +130,7 @@ func TestAdjustment_ignoresEventsOutsideTheHistory(t *testing.T) {
 		s.importEvents(s.t, total(today.Add(-80*day))...)
 		want := s.expectAdjusted(nil)
 		s.importEvents(s.t, total(today.Add(-120*day))...)
-		s.recordPurchases(today.Add(-time.Hour), units("b1-", 110)[80:]...)
+		s.recordPurchases(today.Add(-time.Hour), units("b2-", 110)[80:]...)
 		s.expectAdjusted(want)
 	})
 }
