@@ -31,7 +31,7 @@ func checkGuardrailErrorRates(t *testing.T, m calibratedMetric, method testMetho
 		units = 100_000
 	}
 	_, lift := computeTrueEffect(m.Metric, p, effect, units)(nil)
-	if lift.Value == 0 {
+	if lift.Value == 0 && m.Kind.Traits().Quantile {
 		t.Skip("the effect does not move a tied quantile")
 	}
 	// If lower is better, the treatments change places, so that the control has the lower values.
