@@ -179,7 +179,7 @@ type otherRun struct {
 	Treatments []string // Treatments are numbered from 0, without gaps.
 }
 
-// treatmentNameSQL names the treatment of the assignment o. Each run randomizes anew, so the name includes the run if there are several.
+// treatmentNameSQL names the treatment of the assignment o. Each run has its own randomization, so the name includes the run if there are several.
 func treatmentNameSQL(q *Query, runs []otherRun) string {
 	var branches []string
 	for _, run := range runs {

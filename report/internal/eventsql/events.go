@@ -40,7 +40,8 @@ type eventFilter struct {
 }
 
 // lookback returns the time, relative to the exposure, from which events are read. Without this limit, counting the events before the
-// window would make every report read the whole history. Purchases have no limit, because an order can have much earlier events.
+// window would make every report read the whole history. Purchases have no limit, because an order can have much earlier events. The
+// exception is the history of the automatic adjustment; see isHistory.
 func (c eventFilter) lookback() (from time.Duration, isLimited bool) {
 	return min(c.from, -content.BeforeDays*24*time.Hour), c.isHistory || c.event != "" && c.event != experiment.EventPurchase
 }

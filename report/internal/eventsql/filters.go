@@ -137,7 +137,12 @@ func (c filterCheck) explain(ctx context.Context, allowsMissing bool) (string, e
 // explainCondition returns a sentence on a property whose condition no event meets.
 func (c filterCheck) explainCondition(ctx context.Context, name string) (string, error) {
 	q := c.scope.query()
-	printed := eventFilter{allowsMissing: c.where != nil}.propertyOrFieldSQL(q, name) // Only a rule reads fields.
+	var printed string
+	if isRule := c.where == nil; isRule { // A metric's where never reads an event's fields.
+		printed = c.events.propertyOrFieldSQL(q, name)
+	} else {
+		printed = q.propertyOrNullSQL(name)
+	}
 	values, err := listCommonTexts(ctx, q, `SELECT `+printed+` AS text`+c.fromSQL(q)+` AND `+printed+` IS NOT NULL`)
 	if err != nil {
 		return "", err
