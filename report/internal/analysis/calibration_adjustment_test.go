@@ -115,7 +115,7 @@ func TestCalibration_adjustedHeterogeneity(t *testing.T) {
 func TestCalibration_preciseAdjustedLevel(t *testing.T) {
 	t.Parallel()
 	if !isLongCalibration() {
-		t.Skip("this test needs thousands of experiments: run make bench-stats")
+		t.Skip("make bench-stats runs this test")
 	}
 	methods := listTestMethods()
 	for _, c := range []struct {

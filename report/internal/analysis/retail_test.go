@@ -173,7 +173,7 @@ func (s *retailShop) compareMethods(t *testing.T, experiments, withoutEffect int
 func TestRetail_needsFewerUsers(t *testing.T) {
 	t.Parallel()
 	if !isLongCalibration() {
-		t.Skip("this test takes minutes: run make bench-stats")
+		t.Skip("make bench-stats runs this test")
 	}
 	users := slices.Concat(listRetailUsers(readRetailCustomers(t))...)
 	for _, m := range listRetailMetrics(users) {
