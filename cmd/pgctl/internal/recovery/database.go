@@ -107,6 +107,9 @@ func (r *Restorer) RestoreDatabase(ctx context.Context, conninfo Conninfo, reque
 	}
 	err = execAll(ctx, admin, "CREATE DATABASE "+stagingDatabase+" TEMPLATE template0 CONNECTION LIMIT 0 "+p.CreateOptions)
 	if err == nil {
+		err = copySettings(ctx, from, admin) // The sessions that load the database start with these settings.
+	}
+	if err == nil {
 		var warnings []string
 		warnings, err = r.loadDatabase(ctx, from, p)
 		result.Warnings = append(result.Warnings, warnings...)

@@ -22,6 +22,8 @@ type foreignKey struct {
 	Match              string // the condition that c refers to p
 	Applies            string // the condition that c must have a referenced row
 	Columns, Values    string // the referencing columns, for a message and as an expression
+
+	ChildPeriod, ParentPeriod string // the PERIOD columns of a temporal key, or ""
 }
 
 // foreignKeysSQL returns the foreign keys of the table $1, of its partitions, and of the tables that it is a partition of.
@@ -35,11 +37,13 @@ FROM pg_constraint f JOIN pg_class child ON child.oid = conrelid JOIN pg_class p
 	SELECT string_agg(format('p.%I OPERATOR(%s.%s) c.%I%s', p.attname, oprnamespace::regnamespace, oprname, c.attname,
 			CASE WHEN p.attcollation NOT IN (0, c.attcollation) AND c.attcollation <> 0 THEN ' COLLATE ' || p.attcollation::regcollation::text END), ' AND '),
 		string_agg(format('num_nulls(c.%I) = 0', c.attname), CASE confmatchtype WHEN 'f' THEN ' OR ' ELSE ' AND ' END),
-		string_agg(quote_ident(c.attname), ', ' ORDER BY n), string_agg('c.' || quote_ident(c.attname), ', ' ORDER BY n)
+		string_agg(quote_ident(c.attname), ', ' ORDER BY n), string_agg('c.' || quote_ident(c.attname), ', ' ORDER BY n),
+		coalesce(min(quote_ident(c.attname)) FILTER (WHERE is_period), ''), coalesce(min(quote_ident(p.attname)) FILTER (WHERE is_period), '')
 	FROM unnest(conkey, confkey, conpfeqop) WITH ORDINALITY u (child_column, parent_column, operator, n)
 	JOIN pg_attribute c ON (c.attrelid, c.attnum) = (conrelid, child_column)
 	JOIN pg_attribute p ON (p.attrelid, p.attnum) = (confrelid, parent_column)
-	JOIN pg_operator o ON o.oid = operator
+	JOIN pg_operator o ON o.oid = operator,
+	LATERAL (SELECT to_jsonb(f) ->> 'conperiod' = 'true' AND n = cardinality(conkey)) temporal (is_period)
 ) k
 WHERE contype = 'f' AND conparentid = 0 AND (to_jsonb(f) ->> 'conenforced') IS DISTINCT FROM 'false'
 	AND (conrelid IN (SELECT oid FROM family) OR confrelid IN (SELECT oid FROM family))
@@ -77,10 +81,14 @@ func (k foreignKey) check(ctx context.Context, live *pgx.Conn, t *table) error {
 
 // findOrphan returns the key of a row that meets a condition and has no referenced row, or "".
 func (k foreignKey) findOrphan(ctx context.Context, live *pgx.Conn, condition, locking string) (string, error) {
+	referenced := fmt.Sprintf("FROM %s p WHERE %s %s", onlyTable(k.Parent, k.ParentKind), k.Match, locking)
+	if k.ChildPeriod != "" { // Match finds the rows that overlap the period, and together they must cover it.
+		referenced = fmt.Sprintf("FROM (SELECT p.%s %s) p (period) HAVING c.%s OPERATOR(pg_catalog.<@) pg_catalog.range_agg(p.period)", k.ParentPeriod, referenced, k.ChildPeriod)
+	}
 	// OFFSET 0 keeps the planner from looking up, and locking, the referenced rows of other rows.
 	values, err := queryValue[string](ctx, live, fmt.Sprintf(
-		"SELECT ROW(%s)::text FROM (SELECT c.* FROM %s c WHERE (%s) AND %s OFFSET 0) c WHERE NOT EXISTS (SELECT FROM %s p WHERE %s %s) LIMIT 1",
-		k.Values, onlyTable(k.Child, k.ChildKind), k.Applies, condition, onlyTable(k.Parent, k.ParentKind), k.Match, locking))
+		"SELECT ROW(%s)::text FROM (SELECT c.* FROM %s c WHERE (%s) AND %s OFFSET 0) c WHERE NOT EXISTS (SELECT %s) LIMIT 1",
+		k.Values, onlyTable(k.Child, k.ChildKind), k.Applies, condition, referenced))
 	if errors.Is(err, pgx.ErrNoRows) {
 		return "", nil
 	}

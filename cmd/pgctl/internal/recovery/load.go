@@ -45,6 +45,9 @@ func (r *Restorer) loadDatabase(ctx context.Context, from *source, p properties)
 		return nil, err
 	}
 	defer staged.Close(ctx)
+	if err := from.adoptSettings(ctx, staged); err != nil {
+		return nil, err
+	}
 	r.progress("creating the schema")
 	archive, err := collectOutput(r.dumpCommand(ctx, from, "--section=post-data"))
 	if err != nil {

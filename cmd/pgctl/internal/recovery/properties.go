@@ -85,27 +85,37 @@ func (s setting) statement(database string) string {
 	return "ALTER " + scope + " SET " + quoteName(s.Name) + " = " + value
 }
 
-// copyProperties gives the database of the session staged the privileges, the comment and the settings of the source
-// database. It omits the settings of roles that have been dropped since.
-func copyProperties(ctx context.Context, from *source, staged *pgx.Conn) error {
+// copyProperties gives the staging database the privileges and the comment of the source database. It copies the settings
+// again, because the script of an extension can change them.
+func copyProperties(ctx context.Context, from *source, primary *pgx.Conn) error {
 	statements, err := queryValues[string](ctx, from.conn, accessSQL, stagingDatabase)
 	if err != nil {
 		return err
 	}
+	if err := execAll(ctx, primary, statements...); err != nil {
+		return err
+	}
+	return copySettings(ctx, from, primary)
+}
+
+// copySettings gives the staging database the settings of the source database. It omits the settings of roles that have been
+// dropped since.
+func copySettings(ctx context.Context, from *source, primary *pgx.Conn) error {
 	settings, err := queryStructs[setting](ctx, from.conn, settingsSQL)
 	if err != nil {
 		return err
 	}
-	roles, err := queryValues[string](ctx, staged, "SELECT rolname::text FROM pg_roles")
+	roles, err := queryValues[string](ctx, primary, "SELECT rolname::text FROM pg_roles")
 	if err != nil {
 		return err
 	}
+	var statements []string
 	for _, s := range settings {
 		if s.Role == "" || slices.Contains(roles, s.Role) {
 			statements = append(statements, s.statement(stagingDatabase))
 		}
 	}
-	return execAll(ctx, staged, statements...)
+	return execAll(ctx, primary, statements...)
 }
 
 // requirement is a kind of object that a database uses, but that belongs to the cluster.

@@ -13,6 +13,7 @@
 //	rows.go         copying and comparing rows
 //	foreignkeys.go  the foreign key checks that replace PostgreSQL's triggers
 //	sequences.go    moving sequences forward
+//	settings.go     the session settings with which expressions are evaluated and values are copied
 //	usercode.go     triggers, rules and the search path of user-defined functions
 //	diskspace.go    leaving the primary enough disk space
 //	dump.go         running pg_dump and pg_restore
@@ -23,7 +24,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -71,6 +71,7 @@ const (
 
 // PostgreSQL's error codes.
 const (
+	codeCheckViolation  = "23514"
 	codeNoDatabase      = "3D000"
 	codeDeadlock        = "40P01"
 	codeNoPrivilege     = "42501"
@@ -115,25 +116,6 @@ func (r *Restorer) Major() int { return r.version.Major }
 func (r *Restorer) Close(ctx context.Context) {
 	_, _ = r.lock.Exec(ctx, "SELECT pg_advisory_unlock_all()") // After an error, the end of the session releases the lock.
 	_ = r.lock.Close(ctx)
-}
-
-// withCopySettings adds the settings with which every value has the same text form on both servers.
-func withCopySettings(settings map[string]string) map[string]string {
-	maps.Copy(settings, map[string]string{
-		"search_path": "pg_catalog", "row_security": "off", "lc_monetary": "C", "xmloption": "content", "array_nulls": "on", "quote_all_identifiers": "off",
-	})
-	return settings
-}
-
-// primarySettings returns the settings of the sessions that write to the primary.
-func (r *Restorer) primarySettings() map[string]string {
-	settings := withCopySettings(pgcluster.AdminSessionSettings(applicationName))
-	maps.Copy(settings, r.version.SessionSettings(true))
-	maps.Copy(settings, map[string]string{
-		"session_replication_role": "replica", "temp_file_limit": "-1",
-		"client_connection_check_interval": "1s", // If pgctl is killed, a long statement soon releases its locks.
-	})
-	return settings
 }
 
 // connectToPrimary opens a session in a database, or in the database that was passed to Open if the name is empty.

@@ -98,7 +98,11 @@ func (t *table) stageRows(ctx context.Context, from *source, live *pgx.Conn, con
 	for _, name := range t.retyped {
 		checksum := "SELECT coalesce(sum(hashtextextended(" + rowText("", []string{name}) + ", 0::bigint)), 0)::text"
 		want, wantErr := queryValue[string](ctx, from.conn, checksum+t.sourceRows(condition))
-		got, err := queryValue[string](ctx, live, checksum+" FROM "+staged)
+		var got string
+		err := withExactText(ctx, live, func() (err error) {
+			got, err = queryValue[string](ctx, live, checksum+" FROM "+staged)
+			return err
+		})
 		if err := errors.Join(wantErr, err); err != nil {
 			return err
 		}

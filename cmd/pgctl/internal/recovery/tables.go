@@ -101,6 +101,9 @@ func (r *Restorer) RestoreTables(ctx context.Context, conninfo Conninfo, request
 		foreignKeys: map[*table][]foreignKey{}, result: TableResult{Database: request.Database},
 	}
 	r.progress("reading the definitions")
+	if err := from.adoptSettings(ctx, live); err != nil {
+		return TableResult{}, err
+	}
 	if err := x.plan(ctx, r); err != nil {
 		return TableResult{}, err
 	}
@@ -161,28 +164,7 @@ func (x *tableRestore) plan(ctx context.Context, r *Restorer) error {
 	if hasTracking {
 		x.result.Warnings = append(x.result.Warnings, trackingWarning)
 	}
-	if x.Where != "" {
-		if err := r.useLiveTimeSettings(ctx, x.from, x.Database); err != nil {
-			return err
-		}
-	}
 	return r.checkDiskSpace(size)
-}
-
-// useLiveTimeSettings makes the source read the dates and times in a condition as the live database does by default. The
-// output format stays ISO, which is unambiguous.
-func (r *Restorer) useLiveTimeSettings(ctx context.Context, from *source, database string) error {
-	settings := r.primarySettings()
-	delete(settings, "timezone")
-	delete(settings, "datestyle")
-	conn, err := connect(ctx, r.primary.With("dbname", database), settings, nil)
-	if err != nil {
-		return err
-	}
-	defer conn.Close(ctx)
-	_, err = from.conn.Exec(ctx, "SELECT set_config('timezone', $1, true), set_config('datestyle', 'ISO,' || split_part($2, ',', 2), true)",
-		conn.PgConn().ParameterStatus("TimeZone"), conn.PgConn().ParameterStatus("DateStyle"))
-	return err
 }
 
 // subscriptionsSQL lists the subscriptions that write to the table $1, its partitions or its parents.
@@ -329,7 +311,7 @@ func (x *tableRestore) apply(ctx context.Context) error {
 	}
 	x.progress("checking constraints")
 	if err := execAll(ctx, x.live, x.definitions.finish, "ANALYZE "+insertedRows); err != nil {
-		return fmt.Errorf("complete the dropped tables: %w\nIf they refer to other lost tables or rows, add those tables with --table", err)
+		return explainFinishError(err)
 	}
 	for _, t := range existing {
 		for _, k := range x.foreignKeys[t] {
@@ -339,6 +321,16 @@ func (x *tableRestore) apply(ctx context.Context) error {
 		}
 	}
 	return x.createDependents(ctx)
+}
+
+// explainFinishError adds advice to an error of definitions.finish. A check violation there comes from attaching a partition.
+func explainFinishError(err error) error {
+	advice := "If they refer to other lost tables or rows, add those tables with --table"
+	if hasCode(err, codeCheckViolation) {
+		advice = "The default partition has received rows that belong to a dropped partition. " +
+			"Move those rows out of the default partition into a new table, repeat the restore, and then insert the rows again"
+	}
+	return fmt.Errorf("complete the dropped tables: %w\n%s", err, advice)
 }
 
 // compareTables finds the differences. If rows can be removed, it first locks the tables against writes.
@@ -353,7 +345,7 @@ func (x *tableRestore) compareTables(ctx context.Context, tables []*table) error
 	var keptNames []string
 	for _, t := range tables {
 		x.progress("comparing rows: " + t.Name)
-		if err := t.compareRows(ctx, x.live, x.MissingRows); err != nil {
+		if err := withExactText(ctx, x.live, func() error { return t.compareRows(ctx, x.live, x.MissingRows) }); err != nil {
 			return fmt.Errorf("compare the rows of %s: %w", t.Name, err)
 		}
 		if t.change.KeptIn = ""; t.change.Removed > 0 {
