@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"time"
@@ -19,9 +18,21 @@ import (
 func (o Options) file() string          { return filepath.Join(o.Dir, "copy.duckdb") }
 func (o Options) rewrittenFile() string { return filepath.Join(o.Dir, "rewritten.duckdb") }
 
+// walFiles returns the names of a database file's WAL, and of the files that replace the WAL during a checkpoint and a recovery.
+func walFiles(file string) []string {
+	return []string{file + ".wal", file + ".wal.checkpoint", file + ".wal.recovery"}
+}
+
+func removeWAL(file string) (err error) {
+	for _, name := range walFiles(file) {
+		err = errors.Join(err, os.RemoveAll(name))
+	}
+	return err
+}
+
 // copyBytes returns the size of the copy, including DuckDB's WAL.
 func (o Options) copyBytes() (size int64) {
-	for _, name := range []string{o.file(), o.file() + ".wal"} {
+	for _, name := range append(walFiles(o.file()), o.file()) {
 		if info, err := os.Stat(name); err == nil {
 			size += info.Size()
 		}
@@ -31,12 +42,12 @@ func (o Options) copyBytes() (size int64) {
 
 // prepareDir creates the directory, and deletes the temporary files of an earlier process.
 func (o Options) prepareDir() error {
-	return errors.Join(os.MkdirAll(o.Dir, 0o700), os.RemoveAll(o.file()+".tmp"), os.RemoveAll(o.rewrittenFile()), os.RemoveAll(o.rewrittenFile()+".wal"))
+	return errors.Join(os.MkdirAll(o.Dir, 0o700), os.RemoveAll(o.file()+".tmp"), os.RemoveAll(o.rewrittenFile()), removeWAL(o.rewrittenFile()))
 }
 
 // deleteFiles deletes the copy. It keeps the directory, which can be a mount point or a link to another disk.
 func (o Options) deleteFiles() error {
-	return errors.Join(os.RemoveAll(o.file()+".wal"), os.RemoveAll(o.file()), o.prepareDir())
+	return errors.Join(removeWAL(o.file()), os.RemoveAll(o.file()), o.prepareDir())
 }
 
 // errNoSpace means that the copy must be deleted, so that PostgreSQL does not run out of disk space.
@@ -105,7 +116,7 @@ func (f *follower) rewrite(ctx context.Context) error {
 
 // adoptRewrittenFile replaces the copy. After a crash in between, the old file lacks its latest steps and is rebuilt.
 func (o Options) adoptRewrittenFile() error {
-	if err := os.Remove(o.file() + ".wal"); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err := removeWAL(o.file()); err != nil {
 		return err
 	}
 	return os.Rename(o.rewrittenFile(), o.file())
