@@ -22,6 +22,8 @@ depends:
   - libstdc++6 (>= 12)
 recommends:
   - pgbackrest
+  # From Debian 13 and Ubuntu 24.04 on, zones such as US/Eastern are in this package. Debian 12 has no such package.
+  - tzdata-legacy
 # The optional endpoints need PgBouncer. It is only suggested, because Debian's package starts a service of its own.
 suggests:
   - pgbouncer (>= 1.18)
@@ -49,6 +51,11 @@ contents:
     dst: /etc/xpd/xpd.yaml
     type: config|noreplace
     file_info: {mode: 0640, group: postgres}
+  # Ansible writes xpd.conf, so this file has another name.
+  - src: packaging/needrestart.conf
+    dst: /etc/needrestart/conf.d/50-xpd.conf
+    type: config|noreplace
+    file_info: {mode: 0644}
   - dst: /var/lib/xpd
     type: dir
     file_info: {mode: 0750, owner: postgres, group: postgres}

@@ -20,6 +20,7 @@ RUN set -eu; export DEBIAN_FRONTEND=noninteractive; \
     pg_conftool /etc/postgresql-common/createcluster.conf set create_main_cluster off; \
     if grep -q '^13' /etc/debian_version && echo "$PACKAGES" | grep -qw postgresql-15; then /tmp/debian-12-packages.sh; fi; \
     apt-get install -qy --no-install-recommends $PACKAGES pgbackrest pgbouncer openssh-client ca-certificates libnss-unknown tini; \
+    if ! grep -q '^12' /etc/debian_version; then apt-get install -qy --no-install-recommends tzdata-legacy; fi; \
     apt-get clean; \
     rm -rf /var/lib/apt/lists/* /tmp/* /etc/ssl/private/ssl-cert-snakeoil.key /etc/ssl/certs/ssl-cert-snakeoil.pem; \
     install -d -m 750 -o postgres -g postgres /var/lib/xpd /var/lib/xpd-backups; \

@@ -80,6 +80,21 @@
     install_recommends: false
   when: postgresql_beside | string != ''
 
+- name: Query apt for the legacy time zones
+  ansible.builtin.command: apt-cache madison tzdata-legacy
+  register: postgresql_legacy_zones
+  changed_when: false
+  check_mode: false
+
+# Debian 12 has these zones in tzdata.
+- name: Install the legacy time zones, such as US/Eastern
+  ansible.builtin.apt:
+    name: tzdata-legacy
+    update_cache: true
+    cache_valid_time: 3600
+    install_recommends: false
+  when: postgresql_legacy_zones.stdout != ''
+
 - name: Install the extensions' packages
   ansible.builtin.include_tasks: extensions.yml
   when: postgresql_extensions | length > 0
