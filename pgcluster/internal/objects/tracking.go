@@ -156,10 +156,24 @@ func (t *trackingSession) installObjects(ctx context.Context) (err error) {
 	case t.have.HasSchema:
 		return errorAt(t.at, "tracking needs the schema xpd, but the database has another schema of that name: rename or drop that schema")
 	default:
-		err = t.execute(ctx, step{t.at, spec.Add, "tracking", "in " + t.object, createSchemaSQL + sql})
+		if err = t.warnAboutPublications(ctx); err == nil {
+			err = t.execute(ctx, step{t.at, spec.Add, "tracking", "in " + t.object, createSchemaSQL + sql})
+		}
 	}
 	if err == nil {
 		t.have, err = readTracking(ctx, t.conn)
+	}
+	return err
+}
+
+// warnAboutPublications names the publications that will include the new tables. A subscriber stops at the first row of a
+// table that it lacks.
+func (t *trackingSession) warnAboutPublications(ctx context.Context) error {
+	var names string
+	err := t.conn.QueryRow(ctx, `SELECT coalesce(string_agg(quote_ident(pubname), ', ' ORDER BY pubname), '') FROM pg_publication
+		WHERE puballtables AND NOT starts_with(pubname, 'xpd_upgrade_')`).Scan(&names)
+	if names != "" {
+		t.warn(t.at, "these publications FOR ALL TABLES will include the tables of the schema xpd, and their subscribers stop until they have these tables too: %s", names)
 	}
 	return err
 }

@@ -127,6 +127,16 @@ func TestTracking_survivesDumps(t *testing.T) {
 	f.expectPlan(`{databases: {copy: {tracking: {roles: [shop]}}}}`, "xpd will record the 4 rows")
 }
 
+func TestTracking_warnsAboutPublicationOfAllTables(t *testing.T) {
+	t.Parallel()
+	f := startServer(t)
+	f.exec("", "CREATE ROLE xpd LOGIN; CREATE ROLE shop")
+	const tracked = `{databases: {postgres: {tracking: {roles: [shop]}}}}`
+	f.expectWarnings(tracked)
+	f.exec("postgres", "CREATE PUBLICATION everything FOR ALL TABLES")
+	f.expectWarnings(tracked, "subscribers stop until they have these tables too: everything")
+}
+
 func TestTracking_warnsBeforeRemoval(t *testing.T) {
 	t.Parallel()
 	f := startTrackedShop(t)
