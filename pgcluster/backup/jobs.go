@@ -205,7 +205,7 @@ func (r *Runner) restore(ctx context.Context, s source, g Goal) (pgcluster.JobRe
 	srv := r.newServer(data, plan, restored, s.progress)
 	srv.settings["archive_mode"] = "on" // keeps the WAL that the copy writes for the cluster's archiver
 	err = srv.recoverAndRun(ctx, func(ctx context.Context) error {
-		result.Warning = srv.invalidDatabasesWarning(ctx)
+		result.Warning = joinWarnings(srv.invalidDatabasesWarning(ctx), r.revivedOutletsWarning(ctx, srv, g.Primary))
 		return errorFromText(srv.incompleteWarning(plan))
 	})
 	if err != nil {

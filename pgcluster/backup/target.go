@@ -136,5 +136,5 @@ func (s server) invalidDatabasesWarning(ctx context.Context) string {
 
 // collectWarnings returns the warnings about the restored data as one string. Call it after recovery has ended.
 func (s server) collectWarnings(ctx context.Context, plan restorePlan) string {
-	return strings.Join(slices.DeleteFunc([]string{s.incompleteWarning(plan), s.invalidDatabasesWarning(ctx)}, func(text string) bool { return text == "" }), "; ")
+	return joinWarnings(s.incompleteWarning(plan), s.invalidDatabasesWarning(ctx))
 }
