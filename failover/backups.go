@@ -101,7 +101,7 @@ func HeritageOf(s State) pgcluster.Heritage {
 	maps.DeleteFunc(settings, func(name, _ string) bool { return pgcluster.NamesCommand(name) })
 	return pgcluster.Heritage{
 		Members: pgcluster.FormatMembers(s.Members), Mode: string(s.Settings.Mode), K: s.Settings.K, Settings: settings,
-		Plan: b.Plan, Gaps: b.Gaps, Abandoned: b.Abandoned, Damaged: b.Damaged, HBA: s.HBA,
+		Plan: b.Plan, Gaps: b.Gaps, Abandoned: b.Abandoned, Damaged: b.Damaged, HBA: s.HBA, StandbySite: pgcluster.FormatMembers(s.PeerMembers()),
 	}
 }
 

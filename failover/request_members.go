@@ -66,7 +66,8 @@ func RemoveMember(s State, v View, p Policy, id pgcluster.NodeID) (State, error)
 	case m.Leaving:
 		return s, &RefusedError{fmt.Sprintf("%s is already being removed", id)}
 	case s.SingleNode && s.IsStandbySite() && id == s.Site.Relay:
-		return s, &RefusedError{fmt.Sprintf("%s is the relay, which must remain in single-node mode: remove the other node instead", id)}
+		return s, &RefusedError{fmt.Sprintf("%s is the relay, which must remain in single-node mode: remove the other node instead, "+
+			"or move the relay with pgctl fence %[1]s before the site enters that mode", id)}
 	case id == s.Primary.Node:
 		return s, &RefusedError{fmt.Sprintf("%s is the primary: switch over to another node first", id)}
 	}

@@ -112,6 +112,8 @@ type Heritage struct {
 	Gaps      []Gap             `json:"gaps,omitempty"`
 	Abandoned []Abandoned       `json:"abandoned,omitempty"` // The abandoned timelines, oldest first.
 	Damaged   []DamagedWAL      `json:"damaged_wal,omitempty"`
+
+	StandbySite string `json:"standby_site,omitempty"` // The members of the standby site, in the syntax of xpd's command line.
 }
 
 // The first pgBackRest versions with a given fix or feature.

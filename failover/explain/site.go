@@ -2,6 +2,7 @@ package explain
 
 import (
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/xpd-platform/xpd/internal/finding"
@@ -56,6 +57,27 @@ type SiteAddress struct {
 // IsStandby reports whether the status comes from the standby site. The receiver may be nil.
 func (s *SiteStatus) IsStandby() bool { return s != nil && s.Role == "standby" }
 
+// UnpairedCluster is the response to a site's poll from a node whose cluster has never had a second site.
+const UnpairedCluster = "this node belongs to a cluster without a second site"
+
+// isPeerReplaced reports whether a cluster other than the paired site responds at that site's address. A cluster that has
+// generated its own credentials fails the TLS handshake.
+func (s *SiteStatus) isPeerReplaced() bool {
+	return !s.Reachable && !s.Streaming && (strings.Contains(s.Error, UnpairedCluster) || strings.Contains(s.Error, "certificate signed by unknown authority"))
+}
+
+// describeReplacedPeer explains a status for which isPeerReplaced is true.
+func (s *SiteStatus) describeReplacedPeer() (problem, remedy string) {
+	problem = fmt.Sprintf("a different cluster responds at the address of site %s", s.Peer)
+	if !strings.Contains(s.Error, UnpairedCluster) {
+		problem += ", or that site has another certificate authority"
+	}
+	if s.IsStandby() {
+		return problem, "if that site was restored or created again, this site may have newer data: to keep that data, stop the other cluster and run pgctl site promote here"
+	}
+	return problem, "if that site was created again, run pgctl site remove, and add the site again"
+}
+
 // NoActiveSite means that a standby site has no primary to which it can forward writes.
 type NoActiveSite struct{ Site SiteStatus }
 
@@ -73,6 +95,8 @@ func (f NoActiveSite) describe() (problem, remedy string) {
 	case !s.Reachable && s.Streaming:
 		return fmt.Sprintf("xpd in the active site %s is unreachable, but its primary is running and still sends WAL", s.Peer),
 			"check that xpd runs in that site, that its HTTP port is reachable, and that both sites have the same secret"
+	case s.isPeerReplaced():
+		return s.describeReplacedPeer()
 	case !s.Reachable && s.HandedOver:
 		return fmt.Sprintf("this site has handed the active role to site %s, which is unreachable", s.Peer),
 			fmt.Sprintf("restore the link, and the switchover finishes automatically; only if site %s is lost, run pgctl site promote here", s.Peer)
@@ -131,6 +155,9 @@ func (ck *checker) checkSites() {
 			fmt.Sprintf("keep clients away from site %s, or restore the link; if that site will never return, run pgctl site remove", s.Peer))
 	}
 	switch {
+	case s.isPeerReplaced():
+		problem, remedy := s.describeReplacedPeer()
+		ck.add(CodeSiteUnreachable, finding.SeverityWarning, "", problem, remedy)
 	case !s.Reachable:
 		problem := fmt.Sprintf("site %s has been unreachable for %s", s.Peer, Lasted(s.Silent))
 		if s.Error != "" {

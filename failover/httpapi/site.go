@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/xpd-platform/xpd/failover"
+	"github.com/xpd-platform/xpd/failover/explain"
 	"github.com/xpd-platform/xpd/failover/wire"
 	"github.com/xpd-platform/xpd/internal/access"
 	"github.com/xpd-platform/xpd/internal/route"
@@ -134,6 +135,9 @@ func (s *server) promoteSite(a changeRequest[wire.PromoteSiteRequest]) (wire.Sit
 // reportSite serves the long poll of a node of the other site.
 func (s *server) reportSite(r *route.Request, in wire.SitePoll) (failover.SiteReport, error) {
 	st, _ := s.State()
+	if st.Site == nil && st.SystemID != "" {
+		return failover.SiteReport{}, kindUnavailable.problem(explain.UnpairedCluster)
+	}
 	if st.Site == nil || s.SiteLink == nil {
 		return failover.SiteReport{}, kindUnavailable.problem("this node has no cluster state with a second site")
 	}

@@ -19,7 +19,7 @@ type Restore struct {
 	Kit string `required:"" type:"existingfile" placeholder:"FILE" help:"Recovery bundle written by pgctl backup kit."`
 	restoreflags.Flags
 
-	Successor bool `xor:"who" help:"Take over the old cluster's backup repositories. Use this flag only if the old cluster is permanently gone."`
+	Successor bool `xor:"who" help:"Take over the old cluster's backup repositories. Use this flag only if the old cluster is permanently gone. If its standby site has survived, promote that site instead."`
 	Copy      bool `xor:"who" help:"Never write to the old cluster's backup repositories. Use this flag if the old cluster may still run, as in a drill."`
 
 	Dir    string `default:"/var/lib/xpd" env:"XPD_DIR" type:"path" placeholder:"DIR" help:"Data directory of this node, which must never have run."`
@@ -47,6 +47,10 @@ func (c *Restore) Run(ctx context.Context, s command.Streams) error {
 		err = cmp.Or(ctx.Err(), err)
 		return fmt.Errorf("%w\nThe failed restore left no files behind. You can run the same command again", err)
 	}
+	if standby := result.Heritage.StandbySite; standby != "" && c.Successor {
+		fmt.Fprintf(s.Err, "WARNING: the old cluster had a standby site, which may have newer data than the backups:\n  %s\n"+
+			"If that site has survived, run pgctl site promote there instead, and delete the restored data without starting xpd here.\n", standby)
+	}
 	if c.JSON {
 		return output.JSON(s.Out, result)
 	}
@@ -59,6 +63,7 @@ func (c *Restore) Run(ctx context.Context, s command.Streams) error {
 	fmt.Fprintf(s.Out, "The old cluster had these members:\n  %s\n", result.Heritage.Members)
 	fmt.Fprintf(s.Out, "Now start xpd on every host, as for a new cluster. The node names and addresses can differ from the old ones.\n"+
 		"The other hosts copy the data from this host, and the new cluster uses the old cluster's settings.\n"+
-		"The new cluster accepts only the tokens in its token file. Create the other tokens and the roles of console users again.\n")
+		"The new cluster accepts only the tokens in its token file. Create the other tokens and the roles of console users again.\n"+
+		"Share links that were revoked after the target work again.\n")
 	return nil
 }
