@@ -39,7 +39,7 @@ import (
 )
 
 // cli is the whole command line. Each command is a struct in its feature's package under internal,
-// with a Run method; kong passes Run the values bound in run.
+// with a Run method; kong passes Run the values bound in run. See siteScope for the tag "sites".
 type cli struct {
 	clientflags.Flags `envprefix:"PGCTL_"`
 
@@ -57,18 +57,18 @@ type cli struct {
 	History monitorcmd.History `cmd:"" group:"Monitoring and diagnosis" help:"Show the cluster's events, oldest first."`
 	Audit   monitorcmd.Audit   `cmd:"" group:"Monitoring and diagnosis" help:"Show the audit log of change requests, oldest first."`
 	Notify  monitorcmd.Notify  `cmd:"" group:"Monitoring and diagnosis" help:"Show and test notification receivers."`
-	DSN     connectcmd.DSN     `cmd:"" name:"dsn" group:"Monitoring and diagnosis" help:"Print a connection string that finds the primary."`
-	Psql    connectcmd.Psql    `cmd:"" group:"Monitoring and diagnosis" help:"Open psql on the primary." detail:"Without --user, this command connects as the administrator, which works only for root or postgres on the primary's host."`
+	DSN     connectcmd.DSN     `cmd:"" sites:"both" name:"dsn" group:"Monitoring and diagnosis" help:"Print a connection string that finds the primary."`
+	Psql    connectcmd.Psql    `cmd:"" sites:"both" group:"Monitoring and diagnosis" help:"Open psql on the primary." detail:"Without --user, this command connects as the administrator, which works only for root or postgres on the primary's host."`
 
 	Switchover failovercmd.Switchover `cmd:"" group:"Switchover and failover" help:"Move the primary role to another node."`
 	Plan       failovercmd.Plan       `cmd:"" group:"Switchover and failover" help:"Preview a failover or switchover." detail:"This command changes nothing. Exit codes: 0 possible, 3 unknown, 4 refused."`
 	Pause      failovercmd.Pause      `cmd:"" group:"Switchover and failover" help:"Pause automatic failover."`
 	Resume     failovercmd.Resume     `cmd:"" group:"Switchover and failover" help:"Resume automatic failover."`
 	Failover   failovercmd.Failover   `cmd:"" group:"Switchover and failover" help:"Force a failover that may lose acknowledged writes." detail:"Use this command only as a last resort. Run pgctl why first."`
-	Site       sitecmd.Site           `cmd:"" group:"Switchover and failover" help:"Manage a standby site in another data center."`
+	Site       sitecmd.Site           `cmd:"" sites:"named" group:"Switchover and failover" help:"Manage a standby site in another data center."`
 
-	Backup  backupcmd.Backup   `cmd:"" group:"Backup and restore" help:"Configure, create, list and test backups."`
-	Restore restorecmd.Restore `cmd:"" group:"Backup and restore" help:"Restore data to a point in time." detail:"Restore one database or its tables with --database, restore into a local directory with --to, or replace the whole cluster's data with --cluster."`
+	Backup  backupcmd.Backup   `cmd:"" sites:"both" group:"Backup and restore" help:"Configure, create, list and test backups."`
+	Restore restorecmd.Restore `cmd:"" sites:"both" group:"Backup and restore" help:"Restore data to a point in time." detail:"Restore one database or its tables with --database, restore into a local directory with --to, or replace the whole cluster's data with --cluster."`
 
 	Node        nodecmd.Node        `cmd:"" group:"Nodes" help:"Add, remove, replace or tag nodes."`
 	Restart     nodecmd.Restart     `cmd:"" group:"Nodes" help:"Restart PostgreSQL on one node, or on all nodes in turn."`
@@ -79,16 +79,16 @@ type cli struct {
 	Release     nodecmd.Release     `cmd:"" group:"Nodes" help:"End the cluster and turn the primary into plain PostgreSQL." detail:"The server keeps all databases, and loses xpd's replication slots, roles and settings. The standbys stop. A release cannot be undone."`
 
 	Settings settingscmd.Settings `cmd:"" group:"Configuration and upgrades" help:"Show or change cluster-wide settings."`
-	Apply    applycmd.Apply       `cmd:"" group:"Configuration and upgrades" help:"Make settings, rules, roles and databases match a file." detail:"Objects that the file does not name stay unchanged. Exit codes of --dry-run: 0 no changes, 1 changes, 3 unknown, 4 invalid or refused."`
-	Export   applycmd.Export      `cmd:"" group:"Configuration and upgrades" help:"Print the current state as a file for pgctl apply."`
-	HBA      applycmd.HBA         `cmd:"" name:"hba" group:"Configuration and upgrades" help:"Show or change the pg_hba.conf rules for applications."`
-	Pools    connectcmd.Pools     `cmd:"" group:"Configuration and upgrades" help:"List, pause or reconnect the endpoints' connection pools."`
+	Apply    applycmd.Apply       `cmd:"" sites:"both" group:"Configuration and upgrades" help:"Make settings, rules, roles and databases match a file." detail:"Objects that the file does not name stay unchanged. Exit codes of --dry-run: 0 no changes, 1 changes, 3 unknown, 4 invalid or refused."`
+	Export   applycmd.Export      `cmd:"" sites:"both" group:"Configuration and upgrades" help:"Print the current state as a file for pgctl apply."`
+	HBA      applycmd.HBA         `cmd:"" sites:"both" name:"hba" group:"Configuration and upgrades" help:"Show or change the pg_hba.conf rules for applications."`
+	Pools    connectcmd.Pools     `cmd:"" sites:"both" group:"Configuration and upgrades" help:"List, pause or reconnect the endpoints' connection pools."`
 	Tune     tunecmd.Tune         `cmd:"" group:"Configuration and upgrades" help:"Recommend settings for PostgreSQL, the kernel and disks."`
 	Upgrade  upgradecmd.Upgrade   `cmd:"" group:"Configuration and upgrades" help:"Upgrade PostgreSQL to a newer major version, or roll back." detail:"Without flags, this command shows the status of the last upgrade."`
 
-	Completion completion.Command `cmd:"" group:"Shell and version" help:"Print a completion script for bash, zsh or fish."`
-	Build      version.Command    `cmd:"" name:"version" group:"Shell and version" help:"Print the version, commit and Go version."`
-	Complete   completeCmd        `cmd:"" name:"__complete" hidden:"" group:"Shell and version" help:"Print completions. Called by the completion scripts."`
+	Completion completion.Command `cmd:"" sites:"none" group:"Shell and version" help:"Print a completion script for bash, zsh or fish."`
+	Build      version.Command    `cmd:"" sites:"none" name:"version" group:"Shell and version" help:"Print the version, commit and Go version."`
+	Complete   completeCmd        `cmd:"" sites:"none" name:"__complete" hidden:"" group:"Shell and version" help:"Print completions. Called by the completion scripts."`
 }
 
 func main() {
@@ -150,7 +150,8 @@ func run(ctx context.Context, args []string, in io.Reader, out, errOut io.Writer
 	if err != nil {
 		return err
 	}
-	direct := &http.Client{Transport: conn.Transport()}
+	changes := &command.ChangeTransport{Base: conn.Transport(), Err: errOut}
+	direct := &http.Client{Transport: changes}
 	conn.Servers = command.PreferConfirmedServer(ctx, conn, direct.Transport)
 	reader, err := conn.Client(conn.Servers, &http.Client{Transport: direct.Transport, Timeout: command.RequestTimeout})
 	if err != nil {
@@ -167,9 +168,9 @@ func run(ctx context.Context, args []string, in io.Reader, out, errOut io.Writer
 	cmd.BindTo(ctx, (*context.Context)(nil))
 	e := &command.Env{
 		Conn: conn, Direct: direct, Reader: reader, Writer: writer, Timeout: c.Timeout, In: in, Out: display.EscapingWriter{W: out}, Err: display.EscapingWriter{W: errOut}, JSON: c.JSON,
-		Operator: c.Operator, CAFile: c.CA,
+		Operator: c.Operator, CAFile: c.CA, Changes: changes,
 	}
-	if err := checkSiteRestriction(ctx, e, cmd.Selected().Target.Addr().Interface()); err != nil {
+	if err := checkSites(ctx, e, cmd.Selected()); err != nil {
 		return err
 	}
 	return withHint(conn, cmd.Run(e))

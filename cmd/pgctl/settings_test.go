@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/xpd-platform/xpd/cmd/pgctl/internal/exitcode"
+	"github.com/xpd-platform/xpd/failover"
 	"github.com/xpd-platform/xpd/failover/httpapi"
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/pgcluster/spec"
@@ -43,6 +44,28 @@ func TestSettingsSet_worksWithoutValidation(t *testing.T) {
 	got := pgctl(t.Context(), serveNode(t, n), nil, "settings", "set", "--no-wait", "work_mem=8MB")
 	if got.code != exitcode.OK || !strings.Contains(got.out, "work_mem = 8MB") || !strings.Contains(got.err, "the settings were not validated") {
 		t.Errorf("got %+v, want the change and a warning", got)
+	}
+}
+
+// rejectingPeers are nodes of which only w1 rejects every setting.
+type rejectingPeers struct{ httpapi.ConfigPeers }
+
+func (rejectingPeers) CheckProposal(_ context.Context, id pgcluster.NodeID, _ spec.Proposal) ([]spec.Problem, error) {
+	if id != "w1" {
+		return nil, nil
+	}
+	return []spec.Problem{{Message: "the library is missing"}}, nil
+}
+
+func TestSettingsSet_validatesInStandbySite(t *testing.T) {
+	t.Parallel()
+	n := newHealthyNode(t)
+	n.declarative.Peers = rejectingPeers{}
+	n.state.Site = &failover.Site{Name: "east", Role: failover.SiteActive, Term: 1, Peer: failover.PeerSite{Name: "west", Members: []pgcluster.Member{{ID: "w1"}}}}
+	n.view.Site = failover.SiteView{At: now, Report: &failover.SiteReport{Nodes: []failover.SiteNode{{ID: "w1"}}}}
+	got := pgctl(t.Context(), serveNode(t, n), nil, "settings", "set", "--no-wait", "shared_preload_libraries=pg_cron")
+	if got.code != exitcode.Failed || !strings.Contains(got.err, "rejected on w1: the library is missing") {
+		t.Errorf("got %+v, want a refusal", got)
 	}
 }
 

@@ -21,14 +21,15 @@ import (
 type fakeSites struct {
 	addresses map[string]string // by node
 
-	mu       sync.Mutex
-	active   string
-	term     uint64 // 0 until west is added
-	unfenced bool
-	dead     string // a node that drops its connections
-	history  []failover.Event
-	changes  []string                           // the sites that received change requests
-	onChange func(node string) (refusal string) // applies a change
+	mu          sync.Mutex
+	active      string
+	term        uint64 // 0 until west is added
+	unfenced    bool
+	unreachable bool   // the sites have no link
+	dead        string // a node that drops its connections
+	history     []failover.Event
+	changes     []string                           // the sites that received change requests
+	onChange    func(node string) (refusal string) // applies a change
 }
 
 func newFakeSites(t *testing.T) *fakeSites {
@@ -75,7 +76,7 @@ func (f *fakeSites) respond(r *http.Request, node, name, peer string) (status in
 func (f *fakeSites) describe(node, name, peer string) client.Cluster {
 	c := client.Cluster{SeenBy: pgcluster.NodeID(node), Confirmed: true, Status: failover.Status{Level: failover.LevelOK, Writes: "open"}}
 	s := &failover.SiteStatus{
-		Name: name, Peer: peer, Role: "standby", Term: f.term, Reachable: true, Open: true, Streaming: true, Unfenced: f.unfenced,
+		Name: name, Peer: peer, Role: "standby", Term: f.term, Reachable: !f.unreachable, Open: true, Streaming: true, Unfenced: f.unfenced,
 		Primary: pgcluster.NodeID(f.active[:1] + "1"), Relay: "w1", Lag: 200 * time.Millisecond, LagBytes: 6144,
 	}
 	if name == f.active {

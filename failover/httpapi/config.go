@@ -97,7 +97,18 @@ func (d *declarative) planSettings(st failover.State, settings spec.Settings) (p
 	return plan, proposal
 }
 
-// checkOnNodes has every node with PostgreSQL validate the proposal, and adds the results to plan.
+// listPeerDataNodes returns the nodes of the other site whose PostgreSQL is known to be running.
+func listPeerDataNodes(st failover.State, v failover.View) []pgcluster.Member {
+	if v.Site.Report == nil || v.Now-v.Site.At >= failover.SiteSilence {
+		return nil
+	}
+	return slices.DeleteFunc(slices.Clone(st.PeerMembers()), func(m pgcluster.Member) bool {
+		return !slices.ContainsFunc(v.Site.Report.Nodes, func(n failover.SiteNode) bool { return n.ID == m.ID })
+	})
+}
+
+// checkOnNodes has every node with PostgreSQL validate the proposal, and adds the results to plan. A node of the standby site
+// can reject the proposal, but need not respond.
 func (d *declarative) checkOnNodes(ctx context.Context, st failover.State, p spec.Proposal, skipUnreachable bool, plan *spec.Plan) error {
 	if len(p.Settings)+len(p.Rules)+len(p.Locales) == 0 {
 		return nil
@@ -105,9 +116,10 @@ func (d *declarative) checkOnNodes(ctx context.Context, st failover.State, p spe
 	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
 	members := slices.DeleteFunc(slices.Clone(st.Members), func(m pgcluster.Member) bool { return !m.Data() })
+	view, ownCount := d.s.View(), len(members)
+	members = append(members, listPeerDataNodes(st, view)...)
 	problems, errs := make([][]spec.Problem, len(members)), make([]error, len(members))
 	var wg sync.WaitGroup
-	view := d.s.View()
 	for i, m := range members {
 		if o, seen := view.Reports[m.ID]; skipUnreachable && seen && view.Now-o.At >= d.s.Policy.Silence {
 			errs[i] = errors.New("the node is unreachable") // A request to a host that is down would take the whole timeout.
@@ -119,7 +131,7 @@ func (d *declarative) checkOnNodes(ctx context.Context, st failover.State, p spe
 	for i, m := range members {
 		if errs[i] != nil {
 			failure := fmt.Sprintf("%s could not validate the change (%v)", m.ID, rootCause(errs[i]))
-			if !skipUnreachable || !slices.Contains(errs, nil) {
+			if i < ownCount && (!skipUnreachable || !slices.Contains(errs, nil)) {
 				return &failover.RefusedError{Reason: failure + ": start or upgrade the node, or rely on the other nodes with --skip-unreachable"}
 			}
 			plan.Warnings = append(plan.Warnings, spec.Problem{Message: failure})

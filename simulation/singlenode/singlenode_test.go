@@ -154,3 +154,19 @@ func TestFaults_secondNodeTakesOver(t *testing.T) { //nolint:paralleltest // see
 	b.pgctl(ctx, true, "node remove --yes n1", "was removed")
 	testkit.NoError(b.t, c.WaitReady(ctx))
 }
+
+// Once pgctl switchover has returned, the new primary needs no vote of the old primary.
+func TestFaults_oldPrimaryDiesAfterSwitchover(t *testing.T) { //nolint:paralleltest // see above
+	faulttest.Slow(t)
+	c := clustertest.Start(t, localcluster.Options{Nodes: 1, SingleNode: true}, "")
+	ctx, cancel := context.WithTimeout(t.Context(), faulttest.Patience)
+	defer cancel()
+	b := bed{&simulation.Session{Cluster: c}, t}
+	_, err := c.AddNode(ctx, localcluster.Newcomer{})
+	testkit.NoError(t, err)
+	testkit.NoError(t, c.WaitReady(ctx))
+	b.pgctl(ctx, true, "switchover --yes", "n2")
+	testkit.NoError(t, c.KillNode(ctx, "n1"))
+	c.Forget("n1")
+	b.pgctl(ctx, true, "node remove --yes --timeout 20s n1", "was removed")
+}

@@ -225,7 +225,4 @@ func (b bed) enableBackups() {
 	testkit.NoError(b.t, os.Chmod(repository, 0o777))
 	b.pgctl(east, "backup set --yes --repository "+repository)
 	b.awaitHealthy()
-	b.awaitOutput(east, "doctor", "archive_mode")
-	b.pgctl(west, "restart --all --yes")
-	b.awaitHealthy()
 }

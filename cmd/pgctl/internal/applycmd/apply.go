@@ -257,7 +257,10 @@ func (a *applier) commitConfig(ctx context.Context) (string, error) {
 	if err != nil && a.objects != nil {
 		err = fmt.Errorf("%w\nRoles and databases were not changed. Run the command again", err)
 	}
-	return settingscmd.RolloutText(now), err
+	if err != nil {
+		return settingscmd.RolloutText(now), err
+	}
+	return settingscmd.RolloutText(now) + settingscmd.AwaitStandbySite(ctx, a.env, now), nil
 }
 
 func (a *applier) commitObjects(ctx context.Context) error {

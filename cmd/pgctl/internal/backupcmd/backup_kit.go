@@ -52,10 +52,8 @@ func (c *BackupKit) Run(ctx context.Context, env *command.Env) error {
 	if err := atomicfile.Create(c.File, kit, 0o600); err != nil {
 		return err
 	}
-	ctx, cancel := env.WithTimeout(ctx, command.ChangeTimeout)
-	defer cancel()
-	if _, err := env.Writer.Backups().NoteKit(ctx, digest); err != nil {
-		return errors.Join(command.ExplainChangeError(err), os.Remove(c.File))
+	if err := recordKit(ctx, env, digest); err != nil {
+		return errors.Join(err, os.Remove(c.File))
 	}
 	names := slices.Sorted(maps.Keys(files))
 	var b strings.Builder
@@ -67,6 +65,29 @@ func (c *BackupKit) Run(ctx context.Context, env *command.Env) error {
 	display.WriteWrapped(&b, "", "Store the bundle where it survives the loss of all hosts and of the bucket's account, such as in a password manager. "+
 		"Then delete it from this host.")
 	return env.Print(map[string]any{"file": c.File, "holds": names}, b.String())
+}
+
+// recordKit has the active site compare the bundle's digest with the primary's credentials, and record the bundle. A standby
+// site that cannot reach the active site only warns, because the bundle may be needed most when that site is lost.
+func recordKit(ctx context.Context, env *command.Env, digest string) error {
+	ctx, cancel := env.WithTimeout(ctx, command.ChangeTimeout)
+	defer cancel()
+	own, err := env.FetchCluster(ctx)
+	if err != nil {
+		return err
+	}
+	if own.Site.IsStandby() {
+		sites, _ := env.FindSites(ctx, own) // The warning covers every reason.
+		if len(sites) == 1 || !own.Site.Open {
+			fmt.Fprint(env.Err, display.FormatWarnings([]string{"no primary is available to confirm that the bundle has the current credentials"}))
+			return nil
+		}
+		env = sites[1].Env
+	}
+	if _, err := env.Writer.Backups().NoteKit(ctx, digest); err != nil {
+		return command.ExplainChangeError(err)
+	}
+	return nil
 }
 
 // readFiles returns the contents of the bundle's files by their names in the bundle. The credentials file and the tokens

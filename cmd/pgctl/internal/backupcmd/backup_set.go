@@ -11,10 +11,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/cmd/pgctl/internal/command"
 	"github.com/xpd-platform/xpd/cmd/pgctl/internal/display"
-	"github.com/xpd-platform/xpd/cmd/pgctl/internal/nodecmd"
 	"github.com/xpd-platform/xpd/failover"
 	"github.com/xpd-platform/xpd/failover/explain"
 	"github.com/xpd-platform/xpd/pgcluster"
@@ -132,7 +130,7 @@ func parseWeekTime(text string) (time.Duration, error) {
 	return 0, fmt.Errorf("invalid --at %q: use a weekday and a UTC time, such as 'Sun 02:00'", text)
 }
 
-// Run has the nodes test and adopt the plan, and restarts PostgreSQL if WAL archiving is not yet enabled.
+// Run has the nodes test and adopt the plan, and restarts PostgreSQL in both sites if WAL archiving is not yet enabled.
 func (c *BackupSet) Run(ctx context.Context, env *command.Env) error {
 	s, err := FetchBackupStatus(ctx, env)
 	if err != nil && !errors.Is(err, errNoBackups) {
@@ -270,23 +268,4 @@ func proposePlan(ctx context.Context, env *command.Env, plan pgcluster.BackupPla
 		return s, errors.New("another user has set a different backup plan in the meantime: see pgctl backup list")
 	}
 	return s, nil
-}
-
-// restartForArchiving restarts the cluster if a change of archive_mode is pending, because PostgreSQL reads that setting
-// only at startup. It asks for confirmation unless --yes is set.
-func (c *BackupSet) restartForArchiving(ctx context.Context, env *command.Env) error {
-	waitCtx, cancel := env.WithTimeout(ctx, command.SwitchoverTimeout)
-	defer cancel()
-	s, err := command.PollUntil(waitCtx, env, "the nodes had loaded their settings", env.Reader.ClusterSettings, func(s client.ClusterSettings) (bool, string) {
-		lagging := slices.ContainsFunc(s.Nodes, func(n client.NodeApplied) bool { return !n.Silent && n.Version < s.Version })
-		return !lagging, "waiting for the nodes to load their settings"
-	})
-	needsRestart := func(n client.NodeApplied) bool { return !n.Silent && slices.Contains(n.Pending, "archive_mode") }
-	if err != nil || !slices.ContainsFunc(s.Nodes, needsRestart) {
-		return err
-	}
-	fmt.Fprintln(env.Err, "PostgreSQL must restart to enable WAL archiving.")
-	stderrEnv := *env
-	stderrEnv.Out, stderrEnv.JSON = env.Err, false
-	return (&nodecmd.Restart{All: true, Yes: c.Yes, ReasonFlag: command.ReasonFlag{Reason: "to archive WAL"}}).Run(ctx, &stderrEnv)
 }

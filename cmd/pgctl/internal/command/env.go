@@ -1,6 +1,7 @@
 package command
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -41,6 +42,9 @@ type Env struct {
 
 	Operator string // --operator
 	CAFile   string // --ca
+
+	Changes      *ChangeTransport // the transport of all clients
+	hasNotedSite bool
 }
 
 // WithTimeout limits ctx to --timeout or, if that flag is not set, to defaultTimeout.
@@ -60,16 +64,33 @@ func PreferConfirmedServer(ctx context.Context, conn *clientflags.Connection, tr
 	ctx, cancel := context.WithTimeout(ctx, FallbackTimeout)
 	defer cancel()
 	for i, server := range conn.Servers {
-		attempt, stop := context.WithCancel(ctx)
-		var cluster client.Cluster
-		if c, err := conn.Client([]string{server}, &http.Client{Transport: NoRetryTransport{transport, stop}}); err == nil {
-			cluster, _ = c.Cluster(attempt) // The command itself reports errors.
-		}
-		if stop(); cluster.Confirmed {
+		if cluster, _ := fetchClusterOnce(ctx, conn, transport, server); cluster.Confirmed { // The command itself reports errors.
 			return slices.Concat(conn.Servers[i:], conn.Servers[:i])
 		}
 	}
 	return conn.Servers
+}
+
+func fetchClusterOnce(ctx context.Context, conn *clientflags.Connection, transport http.RoundTripper, server string) (client.Cluster, error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	c, err := conn.Client([]string{server}, &http.Client{Transport: NoRetryTransport{transport, cancel}})
+	if err != nil {
+		return client.Cluster{}, err
+	}
+	return c.Cluster(ctx)
+}
+
+// PeekAtCluster returns the status from the first --server node that responds promptly, or false if none does.
+func (e *Env) PeekAtCluster(ctx context.Context) (client.Cluster, bool) {
+	ctx, cancel := context.WithTimeout(ctx, min(FallbackTimeout, cmp.Or(e.Timeout, FallbackTimeout)))
+	defer cancel()
+	for _, server := range e.Conn.Servers {
+		if cluster, err := fetchClusterOnce(ctx, e.Conn, e.Direct.Transport, server); err == nil {
+			return cluster, true
+		}
+	}
+	return client.Cluster{}, false
 }
 
 // FetchCluster returns the cluster status, preferably from a node that is in contact with the Raft leader. It queries
@@ -116,6 +137,10 @@ func (e *Env) ExplainReadError(err error) error {
 	explained := e.Conn.Explain(err)
 	_, denied := errors.AsType[*clientflags.AccessError](explained)
 	switch {
+	case errors.Is(err, context.Canceled) && e.Changes != nil && !e.Changes.HasSent():
+		return exitcode.Error{Code: exitcode.Unknown, Err: errors.New("interrupted, and nothing was changed")}
+	case errors.Is(err, context.Canceled):
+		return exitcode.Error{Code: exitcode.Unknown, Err: errors.New("interrupted: run pgctl status to see the state of the cluster")}
 	case denied:
 		return exitcode.Error{Code: exitcode.Unknown, Err: explained}
 	case responded && p.Type != "" && !errors.Is(err, context.DeadlineExceeded):

@@ -30,8 +30,8 @@ type DSN struct {
 	Endpoint pgcluster.EndpointKind `placeholder:"KIND" help:"Connect through an endpoint instead of directly: primary, standby or pooled. Requires --user."`
 }
 
-// Run prints a connection string that lists all nodes except witnesses and delayed standbys. libpq and compatible
-// drivers try the hosts in order and use the first host of the requested kind. The string has no password, because
+// Run prints a connection string that lists the nodes of both sites, except witnesses and delayed standbys. libpq and
+// compatible drivers try the hosts in order and use the first host of the requested kind. The string has no password, because
 // every user of a host can see command lines.
 func (c *DSN) Run(ctx context.Context, env *command.Env) error {
 	if c.Endpoint != "" {
@@ -41,13 +41,12 @@ func (c *DSN) Run(ctx context.Context, env *command.Env) error {
 	if err != nil {
 		return err
 	}
+	cluster, err := fetchBothSites(ctx, env)
+	if err != nil {
+		return err
+	}
 	ctx, cancel := env.WithTimeout(ctx, command.ReadTimeout)
 	defer cancel()
-	cluster, err := env.Reader.Cluster(ctx)
-	if err != nil {
-		return env.ExplainReadError(err)
-	}
-	c.warnInStandbySite(env, cluster)
 	released := isReleased(ctx, env, cluster)
 	if released && slices.Contains(ownRoles(), c.User) {
 		return fmt.Errorf("%s was released to plain PostgreSQL, which removes xpd's roles: name your application's role and database with --user and --database", cluster.Primary)
@@ -86,12 +85,22 @@ func (c *DSN) Run(ctx context.Context, env *command.Env) error {
 	return env.Print(map[string]string{"dsn": dsn}, dsn+"\n")
 }
 
-func (c *DSN) warnInStandbySite(env *command.Env, cluster client.Cluster) {
-	if cluster.Site.IsStandby() && !c.ReadOnly && c.Format != "pgpass" {
+// fetchBothSites returns the status of the --server nodes' site, with the other site's members and nodes appended. Drivers
+// therefore try the nearer site first.
+func fetchBothSites(ctx context.Context, env *command.Env) (client.Cluster, error) {
+	sites, err := env.FetchSites(ctx)
+	if len(sites) == 0 {
+		return client.Cluster{}, err
+	}
+	all := sites[0].Status
+	if len(sites) > 1 {
+		all.Members, all.Nodes = append(all.Members, sites[1].Status.Members...), append(all.Nodes, sites[1].Status.Nodes...)
+	} else if command.HasPeerSite(all.Site) {
 		fmt.Fprint(env.Err, display.FormatWarnings([]string{
-			"this connection string finds no primary while " + cluster.Site.Name + " is a standby site: use --read-only or --endpoint, or run pgctl dsn in the active site",
+			"this connection string lacks the nodes of site " + all.Site.Peer + ": run pgctl dsn again when that site responds",
 		}))
 	}
+	return all, nil
 }
 
 func ownRoles() []string { return []string{serviceRole, "xpd_admin", "xpd_replication"} }

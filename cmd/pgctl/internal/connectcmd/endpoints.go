@@ -65,12 +65,12 @@ func (c *DSN) printEndpointDSN(ctx context.Context, env *command.Env) error {
 	if err := c.checkEndpointFlags(); err != nil {
 		return err
 	}
+	cluster, err := fetchBothSites(ctx, env)
+	if err != nil {
+		return err
+	}
 	ctx, cancel := env.WithTimeout(ctx, command.ReadTimeout)
 	defer cancel()
-	cluster, err := env.Reader.Cluster(ctx)
-	if err != nil {
-		return env.ExplainReadError(err)
-	}
 	if isReleased(ctx, env, cluster) {
 		return fmt.Errorf("%s was released to plain PostgreSQL, so the endpoints are closed: omit --endpoint", cluster.Primary)
 	}

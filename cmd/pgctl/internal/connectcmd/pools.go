@@ -19,7 +19,7 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// Pools shows and controls the connection pools of the endpoints on all nodes.
+// Pools shows and controls the connection pools of the endpoints on all nodes of both sites.
 type Pools struct {
 	List      poolsListCmd      `cmd:"" default:"1" help:"List the clients and server connections of each pool." detail:"Exit codes: 0 complete list, 1 a node's pools are missing, 3 unknown."`
 	Pause     poolsPauseCmd     `cmd:"" help:"Make new transactions on the pooled endpoint wait." detail:"This command waits until the running transactions have finished. A client waits for at most 60 s. The primary and standby endpoints are not paused."`
@@ -31,9 +31,13 @@ type poolsListCmd struct{}
 
 // Run prints the pools that have connections.
 func (c *poolsListCmd) Run(ctx context.Context, env *command.Env) error {
+	sites, err := findPoolSites(ctx, env)
+	if err != nil {
+		return err
+	}
 	ctx, cancel := env.WithTimeout(ctx, command.ReadTimeout)
 	defer cancel()
-	list, err := env.Writer.ClusterPools(ctx)
+	list, err := sites.list(ctx)
 	if err != nil {
 		if old := command.ExplainOldNode(err); !errors.Is(old, err) {
 			return old
@@ -96,8 +100,12 @@ func (c *poolsPauseCmd) Run(ctx context.Context, env *command.Env) error {
 		return fmt.Errorf("--for must be between 1s and 1h, got %v", c.For)
 	}
 	pools := namePools(c.Databases)
+	sites, err := findPoolSites(ctx, env)
+	if err != nil {
+		return err
+	}
 	if c.DryRun {
-		return env.DryRun(ctx, fmt.Sprintf("pause %s for %v", pools, c.For), requireEndpoints)
+		return sites.dryRun(ctx, fmt.Sprintf("pause %s for %v", pools, c.For))
 	}
 	if !c.Yes {
 		if err := env.Confirm(ctx, "Pause %s for %v?\nNew transactions wait, and fail after 60 s.", pools, c.For); err != nil {
@@ -107,7 +115,7 @@ func (c *poolsPauseCmd) Run(ctx context.Context, env *command.Env) error {
 	ctx, cancel := env.WithTimeout(ctx, command.SwitchoverTimeout)
 	defer cancel()
 	until := time.Now().Add(c.For)
-	result, err := changePools(ctx, env, client.PoolRequest{Action: wire.PoolPause, Databases: c.Databases, Seconds: int(c.For.Seconds()), Reason: c.Reason})
+	result, err := sites.change(ctx, client.PoolRequest{Action: wire.PoolPause, Databases: c.Databases, Seconds: int(c.For.Seconds()), Reason: c.Reason})
 	if err != nil {
 		return err
 	}
@@ -115,7 +123,7 @@ func (c *poolsPauseCmd) Run(ctx context.Context, env *command.Env) error {
 		// Once the pause has ended, a moment without transactions would no longer mean that the pools are idle.
 		ctx, cancel := context.WithDeadline(ctx, until)
 		defer cancel()
-		if _, err := command.PollUntil(ctx, env, "the running transactions finished", env.Writer.ClusterPools, c.checkIdle); err != nil {
+		if _, err := command.PollUntil(ctx, env, "the running transactions finished", sites.list, c.checkIdle); err != nil {
 			cause, _, _ := strings.Cut(err.Error(), "\n")
 			return fmt.Errorf("%s\nThe pause lasts until %s. Run pgctl top to find the transactions, or pgctl pools resume", cause, until.UTC().Format(display.TimeLayout))
 		}
@@ -145,12 +153,16 @@ type poolSelection struct {
 }
 
 func (s *poolSelection) run(ctx context.Context, env *command.Env, action wire.PoolAction, done string) error {
+	sites, err := findPoolSites(ctx, env)
+	if err != nil {
+		return err
+	}
 	if s.DryRun {
-		return env.DryRun(ctx, string(action)+" "+namePools(s.Databases), requireEndpoints)
+		return sites.dryRun(ctx, string(action)+" "+namePools(s.Databases))
 	}
 	ctx, cancel := env.WithTimeout(ctx, command.ChangeTimeout)
 	defer cancel()
-	result, err := changePools(ctx, env, client.PoolRequest{Action: action, Databases: s.Databases, Reason: s.Reason})
+	result, err := sites.change(ctx, client.PoolRequest{Action: action, Databases: s.Databases, Reason: s.Reason})
 	if err != nil {
 		return err
 	}
@@ -185,21 +197,6 @@ func requireEndpoints(c client.Cluster) string {
 		}
 	}
 	return "no node serves endpoints, so there are no pools"
-}
-
-// changePools sends a request to all nodes, and fails unless every node with endpoints confirms the change.
-func changePools(ctx context.Context, e *command.Env, q client.PoolRequest) (client.PoolResult, error) {
-	result, err := e.Writer.ChangeClusterPools(ctx, q)
-	switch {
-	case err != nil:
-		return result, command.ExplainChangeError(command.ExplainOldNode(err))
-	case len(result.Failures) == 0:
-		return result, nil
-	case len(result.Nodes) == 0:
-		return result, fmt.Errorf("cannot %s %s\n%s", q.Action, namePools(q.Databases), describePoolFailures(result.Failures))
-	}
-	return result, fmt.Errorf("only %d of %d nodes confirmed the change\n%s\nRun pgctl pools to see the current state",
-		len(result.Nodes), len(result.Nodes)+len(result.Failures), describePoolFailures(result.Failures))
 }
 
 // RefreshEndpoints waits until the endpoints have loaded a change of roles, rules or settings, so that a script can connect

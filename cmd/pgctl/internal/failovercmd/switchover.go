@@ -58,7 +58,10 @@ func (c *Switchover) Run(ctx context.Context, env *command.Env) error {
 	if err := env.Print(event, clustertext.EventText(event)); err != nil {
 		return err
 	}
-	return checkSwitchoverResult(op, event)
+	if err := checkSwitchoverResult(op, event); err != nil {
+		return err
+	}
+	return AwaitSoleVoter(ctx, env)
 }
 
 // confirm asks for confirmation. --timeout does not limit the wait for the answer.

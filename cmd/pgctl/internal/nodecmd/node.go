@@ -35,16 +35,22 @@ func (c *nodeAddCmd) Run(ctx context.Context, env *command.Env) error {
 		return err
 	}
 	if c.DryRun {
-		return env.DryRun(ctx, "add the node "+m.String(), command.RequireNewName(m.ID))
+		return env.DryRun(ctx, "add the node "+m.String(), func(now client.Cluster) string {
+			existing, known := command.FindMember(now, m.ID)
+			return command.RefusalIf(known && !isSameMember(existing, m), "%s is already a member of the cluster", m.ID)
+		})
 	}
 	ctx, cancel := env.WithTimeout(ctx, command.NodeTimeout)
 	defer cancel()
 	before, _ := env.FetchCluster(ctx) // If the cluster is unreachable, AddMember reports that.
-	added, err := env.Writer.AddMember(ctx, c.Node, c.Reason)
-	if err != nil {
-		return command.ExplainChangeError(err)
+	added, _ := command.FindMember(before, m.ID)
+	text := fmt.Sprintf("%s is already a member of the cluster\n", m.ID)
+	if !isSameMember(added, m) { // Otherwise the command continues to wait, as after an interrupt.
+		if added, err = env.Writer.AddMember(ctx, c.Node, c.Reason); err != nil {
+			return command.ExplainChangeError(err)
+		}
+		text = fmt.Sprintf("%s was added to the cluster\n", m.ID)
 	}
-	text := fmt.Sprintf("%s was added to the cluster\n", m.ID)
 	if !c.NoWait {
 		var notNeededForSync bool
 		if added, notNeededForSync, err = awaitNode(ctx, env, m.ID); err != nil {
@@ -62,6 +68,18 @@ func (c *nodeAddCmd) Run(ctx context.Context, env *command.Env) error {
 		text += protection
 	}
 	return env.Print(added, text)
+}
+
+// isSameMember reports whether the existing member has the name, the addresses and the tags of m.
+func isSameMember(existing client.ClusterMember, m pgcluster.Member) bool {
+	want := client.ClusterMember{
+		ID: m.ID, HTTP: m.HTTPAddr(), Raft: m.RaftAddr(), Voter: existing.Voter,
+		Witness: m.Witness, Zone: m.Zone, Priority: m.Priority, NoFailover: m.NoFailover, NoSync: m.NoSync, Delay: m.Delay,
+	}
+	if !m.Witness {
+		want.Postgres = m.PGAddr()
+	}
+	return existing == want
 }
 
 // awaitNode waits until a node votes in Raft, streams (unless it is a witness) and, if it is eligible, has joined the

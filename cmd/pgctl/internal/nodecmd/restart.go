@@ -26,28 +26,46 @@ func (c *Restart) Run(ctx context.Context, env *command.Env) error {
 	if (c.Node == "") != c.All {
 		return errors.New("give either the name of a node to restart, or --all")
 	}
-	target := c.Node
-	if c.All {
-		target = "all nodes, one at a time"
+	if c.DryRun {
+		c.showImpact(ctx, env)
+		return env.DryRun(ctx, "restart PostgreSQL on "+c.describeTarget(), command.RequireDataNode(pgcluster.NodeID(c.Node)))
 	}
+	if err := c.Confirm(ctx, env, ""); err != nil {
+		return err
+	}
+	return c.Perform(ctx, env)
+}
+
+func (c *Restart) describeTarget() string {
+	if c.All {
+		return "all nodes, one at a time"
+	}
+	return c.Node
+}
+
+func (c *Restart) showImpact(ctx context.Context, env *command.Env) {
 	if impact := failovercmd.FetchImpact(ctx, env); c.All || c.Node == string(impact.Primary) {
 		fmt.Fprint(env.Err, impact.DescribeKeptTables(), impact.DescribeTransactions())
 	}
-	if c.DryRun {
-		return env.DryRun(ctx, "restart PostgreSQL on "+target, command.RequireDataNode(pgcluster.NodeID(c.Node)))
+}
+
+// Confirm shows the impact of the restart, and asks for confirmation unless --yes is set. where is empty or names the sites.
+func (c *Restart) Confirm(ctx context.Context, env *command.Env, where string) error {
+	if c.showImpact(ctx, env); c.Yes {
+		return nil
 	}
-	if !c.Yes {
-		if err := env.Confirm(ctx, "Restart PostgreSQL on %s?\nWrites pause briefly if the primary restarts.", target); err != nil {
-			return err
-		}
-	}
+	return env.Confirm(ctx, "Restart PostgreSQL%s on %s?\nWrites pause briefly if the primary restarts.", where, c.describeTarget())
+}
+
+// Perform requests the restart without a prompt, and waits for it to finish.
+func (c *Restart) Perform(ctx context.Context, env *command.Env) error {
 	ctx, cancel := env.WithTimeout(ctx, command.NodeTimeout)
 	defer cancel()
 	op, err := env.Writer.RestartCluster(ctx, pgcluster.NodeID(c.Node), c.Reason)
 	if err != nil {
 		return command.ExplainChangeError(err)
 	}
-	fmt.Fprintf(env.Err, "restarting %s\n", target)
+	fmt.Fprintf(env.Err, "restarting %s\n", c.describeTarget())
 	event, err := awaitRestart(ctx, env, op)
 	if err != nil {
 		return err
@@ -58,7 +76,7 @@ func (c *Restart) Run(ctx context.Context, env *command.Env) error {
 	if event.Kind != string(failover.KindRestart) {
 		return fmt.Errorf("the restart did not complete as planned, and ended with the event %q: %s", event.Kind, event.Reason)
 	}
-	return nil
+	return failovercmd.AwaitSoleVoter(ctx, env)
 }
 
 // awaitRestart returns the last event of a restart. After the primary role has moved, the rest of the restart continues

@@ -61,7 +61,7 @@ func (c *Restore) Run(ctx context.Context, env *command.Env) error {
 		}
 		return c.restoreToDirectory(ctx, env, c.Rescue(plan, k, target, env.Err), nil)
 	case c.Database != "":
-		return c.restoreIntoCluster(ctx, env, target)
+		return explainInterrupt(ctx, c.restoreIntoCluster(ctx, env, target))
 	}
 	s, p, err := c.previewBackup(ctx, env, target)
 	switch {
@@ -152,6 +152,7 @@ func previewText(p pgcluster.RestorePreview, replacesCluster bool) string {
 			words.CountNoun(p.Rows["assignment"], "assignment"), words.CountNoun(p.Rows["exposure"], "exposure"), words.CountNoun(p.Rows["event"], "event"))
 		display.WriteWrapped(&b, "  ", "Events that xpd import archived has restored since that point are lost too, but are not counted here. Import their files again afterward.")
 	}
+	display.WriteWrapped(&b, "  ", "Share links that were revoked and sinks that were deleted since that point return. The restore names them when it ends.")
 	display.WriteWrapped(&b, "  ", "The cluster keeps serving requests while one node restores the backup. "+
 		"The cluster is then unavailable until the restored copy has started and any synchronous standby has cloned it. Logical replication slots are lost. "+
 		"Subscriptions do not receive the lost rows again, so copy their tables again afterward.")

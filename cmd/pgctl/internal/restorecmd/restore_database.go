@@ -108,12 +108,18 @@ func (c *Restore) restoreIntoCluster(ctx context.Context, env *command.Env, targ
 		return fmt.Errorf("%w\nWait until pgctl status shows that writes are open, and check the data. You can run the same command again", err)
 	case err != nil && errors.Is(context.Cause(ctx), recovery.ErrNoSpace):
 		return fmt.Errorf("%w\nThe live data is unchanged", context.Cause(ctx))
-	case err != nil && ctx.Err() != nil:
-		return errors.New("the restore was interrupted, and the live data is unchanged: run the same command again to start over")
 	case err != nil:
-		return err
+		return explainInterrupt(ctx, err)
 	}
 	return env.Print(x.outcome, x.outcome.text())
+}
+
+// explainInterrupt replaces the error of a restore into the running cluster, if ctx has ended before the commit.
+func explainInterrupt(ctx context.Context, err error) error {
+	if err == nil || ctx.Err() == nil || errors.Is(err, recovery.ErrUnknownOutcome) {
+		return err
+	}
+	return errors.New("the restore was interrupted, and the live data is unchanged: run the same command again to start over")
 }
 
 // locatePrimary returns the connection string and the socket directory of the primary, which must run on this host.

@@ -19,7 +19,7 @@ import (
 // Settings shows and changes the cluster-wide settings.
 type Settings struct {
 	Show settingsShowCmd `cmd:"" default:"1" aliases:"list" help:"Show the cluster-wide settings."`
-	Set  SettingsSet     `cmd:"" help:"Change cluster-wide settings."`
+	Set  SettingsSet     `cmd:"" sites:"both" help:"Change cluster-wide settings."`
 	Diff settingsDiffCmd `cmd:"" help:"Compare nodes' settings with the configuration or each other." detail:"Exit codes: 0 no differences, 1 differences, 3 unknown."`
 }
 
@@ -104,7 +104,11 @@ func (c *SettingsSet) Run(ctx context.Context, env *command.Env) error {
 		return err
 	}
 	connectcmd.RefreshEndpoints(ctx, env)
-	if err := env.Print(now, settingsText(now)+RolloutText(now)); err != nil {
+	text := settingsText(now) + RolloutText(now)
+	if change.Postgres != nil {
+		text += AwaitStandbySite(ctx, env, now)
+	}
+	if err := env.Print(now, text); err != nil {
 		return err
 	}
 	if superseded {

@@ -22,15 +22,6 @@ type site struct {
 	status client.Cluster // the status when the site was found
 }
 
-// withPeerSite returns a copy of e that sends its requests to the other site of s.
-func withPeerSite(e *command.Env, s *failover.SiteStatus) (*command.Env, error) {
-	var urls []string
-	for _, n := range s.PeerNodes {
-		urls = append(urls, e.Conn.URL(n.HTTP))
-	}
-	return e.WithServers(urls)
-}
-
 // serverStatus is the response of one --server node.
 type serverStatus struct {
 	url    string
@@ -109,7 +100,7 @@ func findActiveSite(ctx context.Context, e *command.Env) (site, error) {
 	case !s.Reachable || s.Removed:
 		return found, command.ExplainRefusal(clustertext.DescribeMissingActiveSite(s))
 	}
-	peer, err := withPeerSite(e, s)
+	peer, err := e.WithPeerSite(s)
 	if err != nil {
 		return found, err
 	}

@@ -23,9 +23,9 @@ type Tune struct {
 	Queries tuneQueriesCmd `cmd:"" help:"List queries that miss a usable index, with fixes."`
 	Checks  tuneChecksCmd  `cmd:"" help:"Check for performance, disk space and capacity problems." detail:"Exit codes: 0 no problems, 1 warnings, 2 critical, 3 unknown."`
 	Facts   tuneFactsCmd   `cmd:"" help:"Print the node facts on which recommendations are based." detail:"You can pass the output to --facts."`
-	Apply   TuneApply      `cmd:"" help:"Apply recommended settings as a trial." detail:"The settings go to one standby first, and then to all nodes. xpd reverts the settings unless you confirm them."`
-	Confirm TuneConfirm    `cmd:"" help:"Keep the settings of the current trial."`
-	Undo    TuneUndo       `cmd:"" aliases:"revert" help:"Revert the current trial or the last applied settings."`
+	Apply   TuneApply      `cmd:"" sites:"both" help:"Apply recommended settings as a trial." detail:"The settings go to one standby first, and then to all nodes. xpd reverts the settings unless you confirm them."`
+	Confirm TuneConfirm    `cmd:"" sites:"both" help:"Keep the settings of the current trial."`
+	Undo    TuneUndo       `cmd:"" sites:"both" aliases:"revert" help:"Revert the current trial or the last applied settings."`
 	History tuneHistoryCmd `cmd:"" help:"List past trials and their outcomes."`
 }
 

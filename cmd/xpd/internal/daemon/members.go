@@ -110,7 +110,7 @@ func (d *daemon) followState(ctx context.Context) error {
 		d.membership.state.Store(&state)
 		if len(state.Members) > 0 {
 			d.membership.compare.Do(func() { d.compareMembers(ctx, state) })
-			d.nodes.SetMembers(state.Members)
+			d.nodes.SetMembers(slices.Concat(state.Members, state.PeerMembers()))
 			d.pools.SetMembers(slices.Concat(state.Members, state.PeerMembers()))
 			d.agent.Configure(state.ConfigOf(d.Node))
 			d.agent.Upgrading(state.UpgradeGoal())
