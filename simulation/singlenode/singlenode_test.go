@@ -6,8 +6,10 @@ import (
 	"os/exec"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/xpd-platform/xpd/failover"
+	"github.com/xpd-platform/xpd/internal/poll"
 	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/simulation"
@@ -162,9 +164,17 @@ func TestFaults_oldPrimaryDiesAfterSwitchover(t *testing.T) { //nolint:parallelt
 	ctx, cancel := context.WithTimeout(t.Context(), faulttest.Patience)
 	defer cancel()
 	b := bed{&simulation.Session{Cluster: c}, t}
-	_, err := c.AddNode(ctx, localcluster.Newcomer{})
+	m, err := c.StartNewcomer(ctx, localcluster.Newcomer{})
 	testkit.NoError(t, err)
-	testkit.NoError(t, c.WaitReady(ctx))
+	b.pgctl(ctx, true, "node add --no-wait "+m.String(), "was added")
+	b.pgctl(ctx, true, "node add "+m.String(), "already a member")
+	c.Adopt(m)
+	api, err := c.Client()
+	testkit.NoError(t, err)
+	testkit.NoError(t, poll.Until(ctx, 20*time.Millisecond, func(ctx context.Context) (bool, error) {
+		plan, err := api.ClusterPlan(ctx, failover.KindSwitchover, m.ID)
+		return plan.Refused == "", err
+	}))
 	b.pgctl(ctx, true, "switchover --yes", "n2")
 	testkit.NoError(t, c.KillNode(ctx, "n1"))
 	c.Forget("n1")
