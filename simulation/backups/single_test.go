@@ -1,7 +1,6 @@
 package backups_test
 
 import (
-	"path/filepath"
 	"testing"
 	"time"
 
@@ -28,13 +27,12 @@ func TestSingleNode(t *testing.T) {
 	b.sql("CREATE TABLE kept AS SELECT 1 AS n")
 	ctx, c, key := b.timeoutContext(), b.client(), simulation.Samples()[0].Key
 	testkit.NoError(t, simulation.Install(ctx, c, simulation.Samples()))
-	sinkDir := t.TempDir()
 	var links []experiment.Link
 	for _, name := range []string{"kept", "lake"} {
 		link, err := c.Links().Share(ctx, experiment.Link{Experiment: key, ExpiresAt: time.Now().Add(time.Hour)})
 		testkit.NoError(t, err)
 		links = append(links, link)
-		_, err = c.Sinks().Add(ctx, pipeline.Addition{Sink: pipeline.Sink{Name: name, To: filepath.Join(sinkDir, name)}})
+		_, err = c.Sinks().Add(ctx, pipeline.Addition{Sink: pipeline.Sink{Name: name, To: t.TempDir()}})
 		testkit.NoError(t, err)
 	}
 	at := b.awaitNextSecond()
