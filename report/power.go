@@ -55,7 +55,7 @@ func (r *Reporter) planPower(ctx context.Context, q content.PowerQuery) (plan, e
 		out.Watermark = rd.now.UTC()
 		return out, past.Units(), err
 	}
-	return plan{request: request{Power: &q}, definitions: e, run: e.Run.ID, inputs: listInputs(*e.Run, Settings{}), queries: 1, compute: compute}, nil
+	return plan{request: request{Power: &q}, definitions: e, run: e.Run.ID, inputs: listInputs(*e.Run, Settings{}), queries: 2, compute: compute}, nil
 }
 
 // loadPastExperiment reads the past experiment e, which supplies the values that q omits.
@@ -81,7 +81,7 @@ func (r *Reporter) measurePastRun(ctx context.Context, v eventsql.View, q conten
 	run := *out.Run
 	run.Method.IsAdjusted = !out.SkipVarianceReduction // The plan is for a new run, even if an earlier release started the past run.
 	s := eventsql.NewScope(v, run, Settings{}, r.o.Now())
-	if q.UnitsPerDay == 0 {
+	if out.Horizon = s.Horizon; q.UnitsPerDay == 0 || m != nil {
 		out.HourlyNewUnits, err = s.Newcomers(ctx)
 	}
 	if err != nil || m == nil {
@@ -108,5 +108,8 @@ func (r *Reporter) measurePastRun(ctx context.Context, v eventsql.View, q conten
 	}
 	// Another metric can supply the CUPED correlation, but not from an incomplete baseline.
 	metrics = slices.DeleteFunc(slices.Clone(metrics), func(other experiment.Metric) bool { return lacks.Affects(other.Key) })
-	return out.MeasureMetric(ctx, source, metrics, *m, q)
+	if err := out.MeasureMetric(ctx, source, metrics, *m, q); err != nil || c.final != nil {
+		return err
+	}
+	return out.MeasureDays(ctx, analysis.History{Design: analysis.NewDesign(out.Experiment, weights), Source: s})
 }

@@ -293,6 +293,8 @@ type Result struct {
 	// If the weights have changed, the value that is compared and displayed. Each period of constant weights counts the same in all
 	// treatments.
 	Weighted *figure.Number `json:"weighted,omitempty"`
+	// The variance of the units' values around the weighted value, with the same weights of the periods.
+	WeightedVariance *figure.Number `json:"weighted_variance,omitempty"`
 }
 
 // Test identifies the statistical test of a comparison.

@@ -79,7 +79,7 @@ func (d *Design) compare(metricMethod method, m experiment.Metric, arms []Arm, b
 	for i, t := range arms {
 		if strata != nil {
 			weighted := strata.estimate(i)
-			results[i].Weighted = &weighted.Value
+			results[i].Weighted, results[i].WeightedVariance = &weighted.Value, strata.weightVariance(i, weighted.Value.Value)
 		}
 		if t.Control {
 			continue

@@ -70,6 +70,32 @@ func (p History) Fill(ctx context.Context, days, starts []time.Time, out *conten
 	return nil
 }
 
+// MetricSoFar is a metric as it was at some time during a run.
+type MetricSoFar struct {
+	Metric  content.Metric
+	Exposed int64
+}
+
+// MeasureSoFar returns m in one currency at each of the ascending times ends, without verdicts. The result is nil if m has no history.
+func (p History) MeasureSoFar(ctx context.Context, m experiment.Metric, currency string, ends []time.Time) (out []MetricSoFar, err error) {
+	counts, err := p.Source.CountsSoFar(ctx, ends)
+	if err != nil {
+		return nil, err
+	}
+	points := make([]point, len(counts))
+	for i := range points {
+		points[i].arms = p.arms(p.Source.Strata(), counts[i])
+	}
+	measured, err := p.measure(ctx, m, points, ends)
+	if err != nil || measured.days == nil {
+		return nil, err
+	}
+	for i := range ends {
+		out = append(out, MetricSoFar{measured.days[i].In(currency), ExposedOf(points[i].arms)})
+	}
+	return out, nil
+}
+
 // WarnOfUnlikeGroups returns a warning for each check of the report that finds the groups not comparable. runChecks takes the number of
 // exposed units.
 func (p History) WarnOfUnlikeGroups(ctx context.Context, runChecks func(exposed int64) (*content.Checks, error)) (warnings []string, err error) {

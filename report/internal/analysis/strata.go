@@ -157,6 +157,20 @@ func (w *stratifiedSums) estimate(arm int) stats.Estimate {
 	return t.Treatment
 }
 
+// weightVariance returns the variance of an arm's units around their weighted value, if each stratum has the same share as in that value.
+// The result is nil for a quantile, and for an arm without a weighted value.
+func (w *stratifiedSums) weightVariance(arm int, weighted float64) *figure.Number {
+	var weights, squares float64
+	for _, s := range w.sharedStrata(arm) {
+		value, variance := w.method.value(w.sums(s, arm))
+		weights, squares = weights+w.weights[s], squares+w.weights[s]*(variance.Value+(value.Value-weighted)*(value.Value-weighted))
+	}
+	if weights == 0 || w.metric.Kind.Traits().Quantile {
+		return nil
+	}
+	return new(figure.Of(squares / weights))
+}
+
 // compareWithControl returns the stratified test of a treatment against the control.
 func (w *stratifiedSums) compareWithControl(arm int) testSpec {
 	var treatment, control int64

@@ -6,7 +6,6 @@ import (
 	"math"
 	"slices"
 
-	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/internal/runplan"
 	"github.com/xpd-platform/xpd/internal/words"
 	"github.com/xpd-platform/xpd/report/content"
@@ -32,23 +31,17 @@ func (p *PastExperiment) Analyze(q content.PowerQuery) (content.Power, error) {
 	if err != nil {
 		return content.Power{}, err
 	}
-	plain, err := p.baseline(&q)
+	measured, err := p.listBaselines(q)
 	if err != nil {
 		return content.Power{}, err
 	}
-	cupedText := p.fillCorrelation(&q)
-	adjusted := plain
-	adjusted.Correlation = *q.Correlation
-	calc := calculator{design: designOf(q, q.Weights), baseline: plain, fraction: 1, cumulativeUnits: cumulative}
+	cuped := p.chooseCUPED(q, measured)
+	calc := calculator{design: designOf(q, q.Weights), baselines: measured, fraction: 1, cumulativeUnits: cumulative}
 	calc.tuned = runplan.TuneUnits(float64(cumulative[cmp.Or(q.Days, runplan.DefaultDays)-1]), 0)
-	out := content.Power{Question: q, Notes: p.notes(q, observedDays)}
-	if measured, isMeasured := measureCorrelation(p.metric); p.metric != nil && p.metric.DefinedAs.BaselineDays > 0 {
-		calc.baseline = adjusted
-	} else if isMeasured {
-		calc.baseline.Correlation = measured
-		out.Notes = append(out.Notes, fmt.Sprintf("The plan includes the automatic adjustment for behavior before exposure, which removes %s of the variance of %s.",
-			words.Percent(measured*measured), q.Metric))
+	if p.metric != nil && p.metric.DefinedAs.BaselineDays > 0 {
+		calc.baselines = cuped.baselines
 	}
+	var out content.Power
 	if p.Run != nil {
 		out.Run = p.Run.No
 	}
@@ -58,6 +51,10 @@ func (p *PastExperiment) Analyze(q content.PowerQuery) (content.Power, error) {
 	if out.Plan, err = calc.plans(q); err != nil {
 		return content.Power{}, err
 	}
+	plannedDays := *cmp.Or(out.Plan.Watched.Days, out.Plan.FixedHorizon.Days, new(maxDays))
+	p.fillBaseline(&q, measured.after(plannedDays))
+	q.Correlation, q.BaselineDays = new(cuped.baselines.after(plannedDays).Correlation), cuped.days
+	out.Question, out.Notes = q, append(p.notes(q, observedDays), p.describeBaselines(q, measured, plannedDays)...)
 	if fixedUnits := out.Plan.FixedHorizon.Units; q.Lift != 0 && fixedUnits != nil {
 		// Suggest a value for planned_units (a group sequential test), rounded up to a multiple of 100.
 		out.Planned = max(100, int64(math.Ceil(groupSequentialInflation(q.SignificanceLevel)*float64(*fixedUnits)/100))*100)
@@ -69,7 +66,7 @@ func (p *PastExperiment) Analyze(q content.PowerQuery) (content.Power, error) {
 		}
 		out.After = append(out.After, after)
 	}
-	if out.Savings, err = calc.savings(q, plain, adjusted, cupedText); err != nil {
+	if out.Savings, err = calc.savings(q, cuped); err != nil {
 		return content.Power{}, err
 	}
 	out.Answer = content.Advise(out)
@@ -119,9 +116,13 @@ func designOf(q content.PowerQuery, weights []int) stats.Design {
 // forecastTraffic returns the expected cumulative number of distinct units at the end of each day, and the number of
 // days that are observed rather than extrapolated. It also fills in q.Traffic if q omits it.
 func (p *PastExperiment) forecastTraffic(q *content.PowerQuery) (cumulative []int64, observedDays int, err error) {
+	// A unit is analyzed only after the metric's window has ended.
+	delay := func(cumulative []int64) []int64 {
+		return slices.Concat(make([]int64, p.windowDays()), cumulative)[:maxDays]
+	}
 	if q.UnitsPerDay > 0 {
 		q.Traffic = cmp.Or(q.Traffic, 1)
-		return forecast([]float64{q.UnitsPerDay}, q.Traffic), 0, nil
+		return delay(forecast([]float64{q.UnitsPerDay}, q.Traffic)), 0, nil
 	}
 	if len(p.HourlyNewUnits) == 0 {
 		return nil, 0, analysis.Invalid("experiment", "has no exposed units, so its traffic is unknown: report exposures, choose another experiment, or set units_per_day")
@@ -129,9 +130,7 @@ func (p *PastExperiment) forecastTraffic(q *content.PowerQuery) (cumulative []in
 	pastShare := cmp.Or(p.share, 1) // a run without traffic slots has only imported units
 	q.Traffic = cmp.Or(q.Traffic, pastShare)
 	observed := p.cumulativeUnits()
-	cumulative = forecast(observed, q.Traffic/pastShare)
-	// Delay the forecast by the metric's window, because a unit is analyzed only after its window has ended.
-	return slices.Concat(make([]int64, p.windowDays()), cumulative)[:maxDays], len(observed), nil
+	return delay(forecast(observed, q.Traffic/pastShare)), len(observed), nil
 }
 
 // windowDays returns how many days after its exposure a unit is first analyzed. It is 0 unless the metric has a window.
@@ -142,63 +141,16 @@ func (p *PastExperiment) windowDays() int {
 	return min(maxDays, int(math.Ceil(p.metric.DefinedAs.Window.ToHours/24)))
 }
 
-// baseline returns the metric's distribution in the control. If the values come from the past experiment, it also
-// records them in q.
-func (p *PastExperiment) baseline(q *content.PowerQuery) (stats.Baseline, error) {
-	switch {
-	case q.Rate != nil:
-		return stats.Baseline{Mean: *q.Rate, Converts: true}, nil
-	case q.Mean != nil:
-		return stats.Baseline{Mean: *q.Mean, Variance: *q.SD * *q.SD}, nil
+// fillBaseline records b in q, if b comes from the past experiment.
+func (p *PastExperiment) fillBaseline(q *content.PowerQuery, b stats.Baseline) {
+	if p.metric == nil {
+		return
 	}
-	const remedy = "choose another metric, or set either rate or mean and sd"
-	m := p.metric
-	q.Metric = m.Metric
-	if m.Problem != "" {
-		return stats.Baseline{}, analysis.Invalid("metric", "%s: %s. Alternatively, %s", m.Metric, m.Problem, remedy)
+	if q.Metric = p.metric.Metric; b.Converts {
+		q.Rate = &b.Mean
+	} else {
+		q.Mean, q.SD = &b.Mean, new(math.Sqrt(b.Variance))
 	}
-	control := m.Results[slices.IndexFunc(p.Treatments, func(t experiment.Treatment) bool { return t.Control })]
-	value, variance := baselineValue(control), control.Variance.Value
-	switch {
-	case !control.Variance.Defined:
-		return stats.Baseline{}, analysis.Invalid("metric",
-			"%s has data for only %d units of the control, too few for a power analysis: wait for more units, %s", m.Metric, control.Units, remedy)
-	case variance == 0:
-		return stats.Baseline{}, analysis.Invalid("metric",
-			"%s is %g for all %d units of the control, and a power analysis needs a variance above 0: wait for more units, %s",
-			m.Metric, value, control.Units, remedy)
-	case value == 0:
-		return stats.Baseline{}, analysis.Invalid("metric", "%s has a mean of 0 in the control, so a relative lift is undefined: %s", m.Metric, remedy)
-	}
-	if m.Kind.Traits().Share {
-		q.Rate = &value
-		if value*(1+q.Lift) > 1 {
-			return stats.Baseline{}, analysis.Invalid("lift", "would raise the conversion rate above 100 %%: %s is already %.3g", m.Metric, value)
-		}
-		return stats.Baseline{Mean: value, Converts: true}, nil
-	}
-	variance *= p.dilution()
-	q.Mean, q.SD = &value, new(math.Sqrt(variance))
-	return stats.Baseline{Mean: value, Variance: variance}, nil
-}
-
-// baselineValue returns the control's value as reports show it, which is weighted by period if the traffic weights changed during the
-// run. If the control shares no period with a treatment, no weighted value exists, and baselineValue returns the unweighted value.
-func baselineValue(control content.Result) float64 {
-	if shown := control.Shown(); shown.Defined {
-		return shown.Value
-	}
-	return control.Value.Value
-}
-
-// dilution returns the number of exposed units per unit that contributes to the metric. In a ratio metric, units
-// without a denominator do not contribute.
-func (p *PastExperiment) dilution() float64 {
-	units := int64(0)
-	for _, r := range p.metric.Results {
-		units += r.Units
-	}
-	return float64(p.exposed-p.metric.LeftOut.OpenWindow) / float64(units)
 }
 
 // measureCorrelation returns the correlation between m, which may be nil, and what its adjustment predicts. ok is false without an adjustment.
@@ -215,37 +167,43 @@ func measureCorrelation(m *content.Metric) (correlation float64, ok bool) {
 	return 0, false
 }
 
-// fillCorrelation fills in the CUPED correlation and baseline days that q omits. It returns a description that says
-// where the correlation comes from.
-func (p *PastExperiment) fillCorrelation(q *content.PowerQuery) string {
-	from := "an example value: to measure it, choose an experiment whose units have earlier events"
+// adjustment is the variance reduction whose saving a plan shows.
+type adjustment struct {
+	baselines baselines // with the adjustment's correlations
+	days      int       // of the history before the exposure
+	source    string    // where the correlations come from
+}
+
+// chooseCUPED returns the adjustment that q specifies, or else one that was measured in the past run, or else an example.
+func (p *PastExperiment) chooseCUPED(q content.PowerQuery, measured baselines) adjustment {
 	if q.Correlation != nil {
-		from = "as specified"
-	} else if _, isAdjusted := measureCorrelation(p.metric); isAdjusted {
-		from = "an example value: omit the baseline days to use the measured correlation"
+		return adjustment{measured.withCorrelation(*q.Correlation), cmp.Or(q.BaselineDays, defaultBaselineDays), "as specified"}
 	}
 	for _, m := range []*content.Metric{p.metric, p.cupedMetric} {
-		measured, ok := measureCorrelation(m)
-		if !ok || q.Correlation != nil {
+		correlation, ok := measureCorrelation(m)
+		if !ok {
 			continue
 		}
 		if days := cmp.Or(m.DefinedAs.BaselineDays, historyDays); q.BaselineDays == 0 || q.BaselineDays == days {
-			q.Correlation, q.BaselineDays, from = &measured, days, "as measured for "+m.Metric
+			if m != p.metric {
+				measured = measured.withCorrelation(correlation)
+			}
+			return adjustment{measured, days, "as measured for " + m.Metric}
 		}
 	}
-	if q.Correlation == nil {
-		q.Correlation = new(defaultCorrelation)
+	source := "an example value: to measure it, choose an experiment whose units have earlier events"
+	if _, isAdjusted := measureCorrelation(p.metric); isAdjusted {
+		source = "an example value: omit the baseline days to use the measured correlation"
 	}
-	q.BaselineDays = cmp.Or(q.BaselineDays, defaultBaselineDays)
-	return fmt.Sprintf("CUPED: adjusting for each unit's behavior in the %d days before its exposure, with a correlation of %.2g (%s).",
-		q.BaselineDays, *q.Correlation, from)
+	return adjustment{measured.withCorrelation(defaultCorrelation), cmp.Or(q.BaselineDays, defaultBaselineDays), source}
 }
 
 // savings compares the plans with and without CUPED and, if q has factor levels, with and without a factorial design.
-// plain and adjusted are the metric's distribution without and with CUPED, and cupedText describes the adjustment.
-func (c calculator) savings(q content.PowerQuery, plain, adjusted stats.Baseline, cupedText string) ([]content.PowerSaving, error) {
+func (c calculator) savings(q content.PowerQuery, a adjustment) ([]content.PowerSaving, error) {
 	without, with := c, c
-	without.baseline, with.baseline = plain, adjusted
+	without.baselines, with.baselines = a.baselines.withCorrelation(0), a.baselines
+	cupedText := fmt.Sprintf("CUPED: adjusting for each unit's behavior in the %d days before its exposure, with a correlation of %.2g (%s).",
+		a.days, *q.Correlation, a.source)
 	cuped, err := compareSaving(q, cupedText, without, with)
 	if err != nil || q.Levels == nil {
 		return []content.PowerSaving{cuped}, err
@@ -289,9 +247,24 @@ func (p *PastExperiment) notes(q content.PowerQuery, observedDays int) []string 
 	}
 	if wait := p.windowDays(); wait > 0 {
 		out = append(out, fmt.Sprintf("A unit is analyzed %d days after its exposure, when the window of %s has ended.", wait, q.Metric))
-	} else if p.metric != nil {
-		out = append(out, fmt.Sprintf("The baseline comes from the whole run of %s. In a much shorter run, units have less time to act, so the run needs "+
-			"more units than the plan says. A metric with a window does not have this problem.", q.Experiment))
 	}
 	return out
+}
+
+// describeBaselines returns the notes about the figures that come from the past run. q has the figures after plannedDays.
+func (p *PastExperiment) describeBaselines(q content.PowerQuery, measured baselines, plannedDays int) (notes []string) {
+	switch {
+	case !p.accumulates():
+	case p.days == nil:
+		notes = append(notes, fmt.Sprintf("The events of %s are archived, so the baseline of a shorter run is a conservative estimate from the final result. "+
+			"For a more precise plan, restore the events with xpd import archived.", q.Experiment))
+	case len(p.days) > 1:
+		notes = append(notes, fmt.Sprintf("Units act more as a run continues, so each duration uses the baseline that %s had at that time. "+
+			"The stated baseline is for a run of %s.", q.Experiment, words.CountNoun(plannedDays, "day")))
+	}
+	if r := measured.after(plannedDays).Correlation; r > 0 && p.metric.DefinedAs.BaselineDays == 0 {
+		notes = append(notes, fmt.Sprintf("The plan includes the automatic adjustment for behavior before exposure, which removes %s of the variance of %s.",
+			words.Percent(r*r), q.Metric))
+	}
+	return notes
 }

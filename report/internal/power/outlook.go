@@ -98,13 +98,14 @@ func estimatePower(e experiment.Experiment, r content.Report, m content.Metric, 
 	if r.Method.Plan != nil || e.FixedHorizon {
 		method = calc.fixedHorizon
 	}
-	out.Detectable, _ = calc.detectableLift(int64(math.Round(units)), method) // the result is undefined after an error
+	control := calc.baselines[0]
+	out.Detectable, _ = calc.detectableLift(control, int64(math.Round(units)), method) // the result is undefined after an error
 	if !undecided || r.Method.Plan != nil || e.FixedHorizon {
 		return
 	}
 	const maxGrowth = 100 // give no estimate if the run would have to grow by this factor or more
-	out.Seen = largestLift(m, calc.baseline.Mean)
-	if needed, err := calc.unitsNeeded(out.Seen.Value*math.Abs(calc.baseline.Mean), method); err == nil && needed < maxGrowth*units {
+	out.Seen = largestLift(m, control.Mean)
+	if needed, err := calc.unitsNeeded(control, out.Seen.Value, method); err == nil && needed < maxGrowth*units {
 		out.Needed = max(out.Units+1, int64(needed/analyzedShare))
 	}
 }
@@ -130,21 +131,21 @@ func largestLift(m content.Metric, control float64) (largest figure.Number) {
 func calculatorFor(e experiment.Experiment, r content.Report, m content.Metric) (calc calculator, units int64, ok bool) {
 	calc = calculator{fraction: 1, tuned: analysis.TunedUnitsOf(e)}
 	calc.design = stats.Design{Alpha: r.Alpha, Power: defaultPower, Tests: max(r.Method.Comparisons, len(m.Results)-1), Shares: []float64{0}}
+	control := stats.Baseline{Converts: m.Kind.Traits().Share}
 	for _, result := range m.Results {
 		units += result.Units
 		c := result.Comparison
 		if c == nil {
 			calc.design.Shares[0] = float64(result.Units)
-			calc.baseline.Mean, calc.baseline.Converts = baselineValue(result), m.Kind.Traits().Share
-			if ok = result.Variance.Value > 0 && calc.baseline.Mean != 0; !calc.baseline.Converts {
-				calc.baseline.Variance = result.Variance.Value
-			}
+			control.Mean, control.Variance = estimateBaseline(result)
+			ok = control.Variance > 0 && control.Mean != 0
 			continue
 		}
 		if result.Units > 0 {
 			calc.design.Shares = append(calc.design.Shares, float64(result.Units))
 		}
 	}
-	calc.baseline.Correlation, _ = measureCorrelation(&m)
+	control.Correlation, _ = measureCorrelation(&m)
+	calc.baselines = baselines{control}
 	return calc, units, ok && len(calc.design.Shares) > 1 && !m.Kind.Traits().Quantile
 }

@@ -1,6 +1,7 @@
 package power
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"slices"
@@ -16,11 +17,11 @@ const maxDays = 366
 
 // calculator computes sample sizes and minimum detectable lifts for one design.
 type calculator struct {
-	design          stats.Design   // the design for a fixed-horizon test
-	baseline        stats.Baseline // the metric's distribution in the control
-	fraction        float64        // the fraction of the design's sample size that suffices; below 1 for a factorial design
-	tuned           int64          // the sample size to which the always-valid test is tuned
-	cumulativeUnits []int64        // cumulative number of distinct units at the end of each day
+	design          stats.Design // the design for a fixed-horizon test
+	baselines       baselines    // the metric's distribution in the control, by duration
+	fraction        float64      // the fraction of the design's sample size that suffices; below 1 for a factorial design
+	tuned           int64        // the sample size to which the always-valid test is tuned
+	cumulativeUnits []int64      // cumulative number of distinct units at the end of each day
 }
 
 // plans solves q for both an always-valid test and a fixed-horizon test.
@@ -40,63 +41,90 @@ type rule func(units float64) (stats.Design, error)
 func (c calculator) plan(q content.PowerQuery, method rule) (content.PowerPlan, error) {
 	if q.Days > 0 {
 		units := c.cumulativeUnits[q.Days-1]
-		lift, err := c.detectableLift(units, method)
+		lift, err := c.detectableLift(c.baselines.after(q.Days), units, method)
 		return content.PowerPlan{Lift: lift, Days: &q.Days, Units: &units}, err
 	}
 	out := content.PowerPlan{Lift: figure.Of(q.Lift)}
-	units, err := c.unitsNeeded(q.Lift*math.Abs(c.baseline.Mean), method)
+	days, err := c.findDuration(q.Lift, method)
+	if err != nil {
+		return out, err
+	}
+	units, err := c.unitsNeeded(c.baselines.after(cmp.Or(days, maxDays)), q.Lift, method)
+	if days > 1 && err == nil { // A run reaches its sample size during the last day, when the previous day's baseline may still apply.
+		var earlier float64
+		earlier, err = c.unitsNeeded(c.baselines.after(days-1), q.Lift, method)
+		units = min(max(units, earlier), float64(c.cumulativeUnits[days-1]))
+	}
 	const maxUnits = 1e15 // larger numbers lose precision in JSON, and are unrealistic
 	if err != nil || !(units < maxUnits) {
 		return out, err
 	}
-	out.Units = new(int64(math.Ceil(units)))
-	if days, ok := stats.Runtime(units, c.cumulativeUnits); ok {
+	if out.Units = new(int64(math.Ceil(units))); days > 0 {
 		out.Days = &days
 	}
 	return out, nil
+}
+
+// findDuration returns the first day at whose end the test method detects a lift, or 0 if there is no such day.
+func (c calculator) findDuration(lift float64, method rule) (days int, err error) {
+	for i, units := range c.cumulativeUnits {
+		equivalentUnits := float64(units) / c.fraction
+		needed, err := computeSampleSize(c.baselines.after(i+1), lift, method, equivalentUnits)
+		if err != nil || needed <= equivalentUnits {
+			return i + 1, err
+		}
+	}
+	return 0, nil
 }
 
 // liftsAfter returns the minimum detectable lifts after a number of days.
 func (c calculator) liftsAfter(days int) (content.PowerAfter, error) {
 	out := content.PowerAfter{Days: days, Units: c.cumulativeUnits[days-1]}
 	var err error
-	if out.Watched, err = c.detectableLift(out.Units, c.alwaysValid); err != nil {
+	if out.Watched, err = c.detectableLift(c.baselines.after(days), out.Units, c.alwaysValid); err != nil {
 		return out, err
 	}
-	out.FixedHorizon, err = c.detectableLift(out.Units, c.fixedHorizon)
+	out.FixedHorizon, err = c.detectableLift(c.baselines.after(days), out.Units, c.fixedHorizon)
 	return out, err
 }
 
 // detectableLift returns the minimum relative lift that the test method detects with the given number of units.
-func (c calculator) detectableLift(units int64, method rule) (stats.Number, error) {
+func (c calculator) detectableLift(b stats.Baseline, units int64, method rule) (stats.Number, error) {
 	equivalentUnits := float64(units) / c.fraction
 	design, err := method(equivalentUnits)
 	if err != nil {
 		return stats.Number{}, err
 	}
-	_, lift, err := stats.Detectable(design, c.baseline, int64(equivalentUnits))
+	_, lift, err := stats.Detectable(design, b, int64(equivalentUnits))
 	return lift, err
 }
 
-// unitsNeeded returns the sample size that detects a difference. The critical value depends weakly on the sample size,
+// unitsNeeded returns the sample size that detects a lift, or infinity. The critical value depends weakly on the sample size,
 // so a damped fixed-point iteration converges to the result.
-func (c calculator) unitsNeeded(difference float64, method rule) (float64, error) {
+func (c calculator) unitsNeeded(b stats.Baseline, lift float64, method rule) (float64, error) {
 	units := float64(analysis.TunedUnits)
 	for range 80 {
-		design, err := method(units)
-		if err != nil {
-			return 0, err
+		next, err := computeSampleSize(b, lift, method, units)
+		if err != nil || math.IsInf(next, 1) {
+			return next, err
 		}
-		next, err := stats.SampleSize(design, c.baseline, difference)
-		if err != nil {
-			return 0, err
-		}
-		if !next.Defined {
-			return math.Inf(1), nil
-		}
-		units = math.Sqrt(units) * math.Sqrt(next.Value)
+		units = math.Sqrt(units) * math.Sqrt(next)
 	}
 	return units * c.fraction, nil
+}
+
+// computeSampleSize returns the sample size that detects a lift with the critical value that the test method has at a number of units. The
+// result is infinite if no sample size is enough.
+func computeSampleSize(b stats.Baseline, lift float64, method rule, units float64) (float64, error) {
+	design, err := method(units)
+	if err != nil || b.Converts && b.Mean*(1+lift) > 1 {
+		return math.Inf(1), err
+	}
+	size, err := stats.SampleSize(design, b, lift*math.Abs(b.Mean))
+	if !size.Defined {
+		return math.Inf(1), err
+	}
+	return size.Value, err
 }
 
 func (c calculator) fixedHorizon(float64) (stats.Design, error) { return c.design, nil }

@@ -25,9 +25,12 @@ type PastExperiment struct {
 	share          float64         // the largest share of its layer that the run had
 	until          time.Time       // when the run stopped enrolling units, or the current time if it still enrolls
 	HourlyNewUnits []Newcomers     // the newly exposed units of each hour, in chronological order
+	Horizon        time.Time       // the end of the run's events
 	exposed        int64           // number of exposed units
 	metric         *content.Metric // the requested metric
 	cupedMetric    *content.Metric // the first metric that uses CUPED, if the requested metric does not
+
+	days []analysis.MetricSoFar // the requested metric at the end of each day; nil unless MeasureDays has read it
 }
 
 // Units returns the number of units that were read from the run.
@@ -122,7 +125,7 @@ func (p *PastExperiment) MeasureMetric(ctx context.Context, s analysis.Source, m
 	if err != nil {
 		return fmt.Errorf("metric %q: %w", m.Key, err)
 	}
-	p.metric, p.cupedMetric, p.exposed = &found, nil, analysis.ExposedOf(arms)
+	p.metric, p.cupedMetric, p.days, p.exposed = &found, nil, nil, analysis.ExposedOf(arms)
 	cupedIndex := slices.IndexFunc(metrics, func(o experiment.Metric) bool { return o.BaselineDays > 0 })
 	if _, isAdjusted := measureCorrelation(&found); isAdjusted || metrics[i].BaselineDays > 0 || cupedIndex < 0 || q.Correlation != nil {
 		return nil
@@ -135,16 +138,36 @@ func (p *PastExperiment) MeasureMetric(ctx context.Context, s analysis.Source, m
 	return nil
 }
 
+// MeasureDays follows MeasureMetric, and measures the metric as it was at the end of each day since the first exposure.
+func (p *PastExperiment) MeasureDays(ctx context.Context, h analysis.History) (err error) {
+	if !p.accumulates() || p.metric.Problem != "" {
+		return nil
+	}
+	first := p.HourlyNewUnits[0].Hour
+	ends := make([]time.Time, min(max(int(p.Horizon.Sub(first)/day)+1, 1), maxDays))
+	for i := range ends {
+		ends[i] = first.Add(time.Duration(i+1) * day)
+	}
+	if p.days, err = h.MeasureSoFar(ctx, *p.metric.DefinedAs, p.metric.Currency, ends); err != nil {
+		return fmt.Errorf("metric %q by day: %w", p.metric.Metric, err)
+	}
+	return nil
+}
+
 // cumulativeUnits returns the cumulative number of distinct units at the end of each day since the first exposure.
 func (p *PastExperiment) cumulativeUnits() []float64 {
-	const day = 24 * time.Hour
 	first, last := p.HourlyNewUnits[0].Hour, p.HourlyNewUnits[len(p.HourlyNewUnits)-1].Hour
 	until := p.until
 	if last.Before(p.Run.StartedAt.Truncate(time.Hour)) { // the units were imported from another system
 		until = last.Add(day)
 	}
 	// Use only complete days, because a partial day would look like low traffic.
-	days := make([]float64, min(max(int(until.Sub(first)/day), 1), maxDays))
+	return p.countUnits(min(max(int(until.Sub(first)/day), 1), maxDays))
+}
+
+// countUnits returns the cumulative number of distinct units at the end of each of the first n days.
+func (p *PastExperiment) countUnits(n int) []float64 {
+	days, first := make([]float64, n), p.HourlyNewUnits[0].Hour
 	for _, c := range p.HourlyNewUnits {
 		if i := int(c.Hour.Sub(first) / day); i < len(days) {
 			days[i] += float64(c.Units)
