@@ -12,6 +12,9 @@ BEGIN
                 ADD COLUMN tuned_units bigint NOT NULL DEFAULT 0;
             -- The targeting attributes that the experiment keeps. Without a default, the table is not rewritten.
             ALTER TABLE assignment ADD COLUMN attributes jsonb;
+            -- The ID that the earliest exposure named, if that is another ID of the merged identity than unit_key.
+            ALTER TABLE exposure ADD COLUMN reported_key uuid;
+            ALTER TABLE early_exposure ADD COLUMN reported_key uuid;
             EXIT;
         EXCEPTION WHEN lock_not_available OR deadlock_detected THEN
             PERFORM pg_sleep(0.4);

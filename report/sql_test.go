@@ -14,6 +14,7 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/internal/ordertable"
 	"github.com/xpd-platform/xpd/internal/pgtest"
+	"github.com/xpd-platform/xpd/internal/pgtx"
 	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/pipeline"
 	"github.com/xpd-platform/xpd/report"
@@ -199,6 +200,11 @@ func (s sqlStory) reportAliasesAndHoldout() {
 	testkit.NoError(s.t, s.f.Alias(ctx, unit("late"), unit("blue0")))
 	testkit.Must(s.reporter.Series(ctx, content.SeriesQuery{}))(s.t)
 	s.checkReportSQL("with_aliases", report.Settings{})
+	testkit.NoError(s.t, pgtx.Read(ctx, s.db, func(ctx context.Context, tx pgx.Tx) error { // Only a report from ClickHouse needs these IDs.
+		_, err := eventsql.NewScope(eventsql.View{Tx: tx, Aliased: true}, *s.e.Run, report.Settings{}, s.at).ListReportedIDs(ctx)
+		return err
+	}))
+	s.log.checkGolden(s.t, "reported_ids")
 	testkit.Must(s.f.PutDomain(ctx, experiment.Domain{Key: "outer", Parent: experiment.EveryoneDomain, Slots: []experiment.SlotRange{{From: 0, To: 5000}}}, 0))(s.t)
 	testkit.Must(s.f.PutDomain(ctx, experiment.Domain{Key: "inner", Parent: "outer", Holdout: 1000, Slots: []experiment.SlotRange{{From: 0, To: 5000}}}, 0))(s.t)
 	testkit.Must(s.reporter.Holdout(ctx, content.HoldoutQuery{Domain: "inner", Experiment: "button", From: "2026-01-01", To: "2026-02-01"}))(s.t)

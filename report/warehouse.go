@@ -90,6 +90,9 @@ func (r *Reporter) fillFromWarehouse(ctx context.Context, req reportRequest, fil
 	case q.Events.Offset == nil:
 		return fallBack("the report's snapshot has no offset in the export stream")
 	}
+	if q.ReportedIDs, err = req.events.ListReportedIDs(ctx); err != nil {
+		return nil, err
+	}
 	keys, err := r.o.SinkKeys(sink.Sink)
 	if err != nil {
 		return fallBack(err.Error())

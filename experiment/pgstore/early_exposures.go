@@ -30,10 +30,11 @@ WHERE (` + leases.EverUsedSQL + `)
 	lockIfEarlySQL = `SELECT pg_advisory_xact_lock(` + dblock.Early + `) WHERE EXISTS (SELECT` + fromEarlySQL + ` OFFSET 0)`
 
 	keepEarlyExposuresSQL = `
-INSERT INTO early_exposure AS kept (unit_key, run_id, first_at, last_at)
-SELECT unit_key, run_id, min(trusted_at), max(trusted_at)` + fromEarlySQL + `
+INSERT INTO early_exposure AS kept (unit_key, run_id, first_at, last_at, reported_key)
+SELECT unit_key, run_id, min(trusted_at), max(trusted_at), nullif((array_agg(reported_key ORDER BY trusted_at))[1], unit_key)` + fromEarlySQL + `
 GROUP BY unit_key, run_id
-ON CONFLICT (unit_key, run_id) DO UPDATE SET first_at = least(kept.first_at, excluded.first_at), last_at = greatest(kept.last_at, excluded.last_at)
+ON CONFLICT (unit_key, run_id) DO UPDATE SET first_at = least(kept.first_at, excluded.first_at), last_at = greatest(kept.last_at, excluded.last_at),
+	reported_key = CASE WHEN excluded.first_at < kept.first_at THEN excluded.reported_key ELSE kept.reported_key END
 RETURNING unit_key, run_id`
 
 	shareEarlySQL = `SELECT pg_advisory_xact_lock_shared(` + dblock.Early + `)`
@@ -43,10 +44,10 @@ RETURNING unit_key, run_id`
 	// allows for clock skew. A row stays in early_exposure if an earlier assignment could still move the exposure.
 	applyEarlyExposuresSQL = `
 WITH early AS (
-	SELECT w.*, id.unit_key AS early_key, first_at, assigned_at
+	SELECT w.*, id.unit_key AS early_key, coalesce(x.reported_key, id.unit_key) AS reported_key, first_at, assigned_at
 	FROM unnest($1::uuid[], $2::int4[], $3::timestamptz[]) AS w (unit_key, run_id, overridden_since)
 	CROSS JOIN LATERAL (SELECT w.unit_key UNION SELECT o.unit_key FROM alias o WHERE o.person = (SELECT person FROM alias WHERE unit_key = w.unit_key)) id
-	CROSS JOIN LATERAL (SELECT first_at, last_at FROM early_exposure x WHERE x.unit_key = id.unit_key AND x.run_id = w.run_id LIMIT 1) x
+	CROSS JOIN LATERAL (SELECT first_at, last_at, reported_key FROM early_exposure x WHERE x.unit_key = id.unit_key AND x.run_id = w.run_id LIMIT 1) x
 	CROSS JOIN LATERAL (
 		SELECT assigned_at FROM assignment a WHERE a.unit_key = w.unit_key AND a.run_id = w.run_id AND a.assigned_at <= x.last_at + interval '1 minute' LIMIT 1
 	) a
@@ -55,7 +56,7 @@ WITH early AS (
 	WHERE unit_key = ANY (ARRAY(SELECT early_key FROM early)) AND (unit_key, run_id) IN (SELECT early_key, run_id FROM early WHERE first_at >= assigned_at)
 ), candidate AS (
 	SELECT unit_key, run_id, min(greatest(first_at, assigned_at)) AS exposed_at, true AS is_trusted,
-		min(greatest(first_at, assigned_at)) >= min(overridden_since) AS is_overridden
+		min(greatest(first_at, assigned_at)) >= min(overridden_since) AS is_overridden, (array_agg(reported_key ORDER BY first_at))[1] AS reported_key
 	FROM early
 	GROUP BY unit_key, run_id
 )` + upsertExposuresSQL + excludeOverriddenSQL + `

@@ -40,7 +40,7 @@ const (
 	// assignedExposuresSQL selects the earliest reported exposure of each assignment, with a time no earlier than the assignment.
 	// The rows are sorted by key. LIMIT forces one index lookup per row, which a plain join would not guarantee.
 	assignedExposuresSQL = `
-SELECT DISTINCT ON (unit_key, run_id) unit_key, run_id, greatest(at, assigned_at) AS exposed_at, is_trusted,
+SELECT DISTINCT ON (unit_key, run_id) unit_key, run_id, reported_key, greatest(at, assigned_at) AS exposed_at, is_trusted,
 	greatest(trusted_at, assigned_at) >= overridden_since AS is_overridden
 FROM ` + reportedExposuresSQL + `
 CROSS JOIN LATERAL (SELECT assigned_at FROM assignment a WHERE a.unit_key = e.unit_key AND a.run_id = e.run_id LIMIT 1) a
@@ -49,13 +49,17 @@ ORDER BY unit_key, run_id, trusted_at`
 	// upsertExposuresSQL follows a WITH query named candidate that has the columns of assignedExposuresSQL. It inserts each candidate, or
 	// moves the stored exposure to the candidate's earlier time, and defines the query written. Most candidates are repeats, which
 	// NOT EXISTS removes because ON CONFLICT would lock their rows and write WAL.
+	//
+	// Reports read the history of the reported ID, because a merge that the treatment has caused can overtake the exposure. A run that has the
+	// method of release 0.5 stores no such ID, because a node of that release would not erase the ID.
 	upsertExposuresSQL = `, written AS (
-	INSERT INTO exposure AS stored (unit_key, run_id, exposed_at)
-	SELECT unit_key, run_id, exposed_at FROM candidate c
+	INSERT INTO exposure AS stored (unit_key, run_id, exposed_at, reported_key)
+	SELECT unit_key, run_id, exposed_at, CASE WHEN reported_key <> unit_key THEN (SELECT c.reported_key FROM run WHERE id = c.run_id AND tuned_units > 0) END
+	FROM candidate c
 	WHERE NOT EXISTS (
 		SELECT FROM exposure x WHERE x.unit_key = c.unit_key AND x.run_id = c.run_id AND (x.exposed_at <= c.exposed_at OR NOT c.is_trusted) OFFSET 0)
 	ORDER BY unit_key, run_id
-	ON CONFLICT (unit_key, run_id) DO UPDATE SET exposed_at = excluded.exposed_at
+	ON CONFLICT (unit_key, run_id) DO UPDATE SET exposed_at = excluded.exposed_at, reported_key = excluded.reported_key
 	WHERE excluded.exposed_at < stored.exposed_at AND (stored.unit_key, stored.run_id) IN (SELECT unit_key, run_id FROM candidate WHERE is_trusted)
 	RETURNING unit_key, run_id, xmax = 0 AS is_new
 )`

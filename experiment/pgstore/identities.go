@@ -93,8 +93,8 @@ func (k unitState) assignmentKey(unit experiment.UnitKey, run int32) experiment.
 	return k.decisionKey(k.canonical(unit), run)
 }
 
-// decisionKey is assignmentKey for an assignment that an SDK has made. A new row keeps the ID that the SDK has named, because a later merge
-// can overtake the assignment. Reports would otherwise count the history of an account to which the treatment has led.
+// decisionKey is assignmentKey for an assignment that an SDK has made. A new row keeps the ID that the SDK has named, so that the row is the
+// same if a later merge overtakes the assignment.
 func (k unitState) decisionKey(unit experiment.UnitKey, run int32) experiment.UnitKey {
 	if k.identity != nil {
 		if id, ok := k.identity.assignmentKeys[run]; ok {

@@ -3,6 +3,7 @@ package pgstore_test
 import (
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/google/go-cmp/cmp"
 
@@ -89,7 +90,7 @@ func TestKeptAttributes_sentBySDKs(t *testing.T) {
 	}
 }
 
-// Reports read the history of the ID that holds the assignment, so that ID must not depend on the order of arrival.
+// The ID that holds an assignment must not depend on the order of arrival.
 func TestDecisions_keepTheirIDIfAMergeOvertakesThem(t *testing.T) {
 	t.Parallel()
 	a := newArrivals(t)
@@ -105,4 +106,24 @@ func TestDecisions_keepTheirIDIfAMergeOvertakesThem(t *testing.T) {
 		a.wantRows(1, "assignment JOIN unit ON key = unit_key WHERE id = '"+visitor(user).ID+"'")
 	}
 	a.wantRows(2, "assignment")
+}
+
+// The treatment may have changed an attribute since an earlier assignment that an import reveals. A minute allows for clock skew.
+func TestKeptAttributes_droppedByAnImportOfAnEarlierAssignment(t *testing.T) {
+	t.Parallel()
+	a := newArrivals(t)
+	a.startKeeping("country")
+	in := experiment.AssignmentImport{Experiment: "banner", UnitType: "user"}
+	for user, shift := range []time.Duration{-time.Hour, -30 * time.Second, time.Hour} {
+		d := decided(user, 90, "banner")
+		d[0].Treatments[0].Attributes = &experiment.KeptAttributes{"country": "DE"}
+		testkit.Must(a.Leases().Write(t.Context(), d))(t)
+		in.Rows = append(in.Rows, experiment.ImportedAssignment{Unit: storetest.User(user), Treatment: "control", At: minute(90).Add(shift)})
+	}
+	testkit.Must(a.ImportAssignments(t.Context(), in))(t)
+	a.want(0, "30/-")
+	a.want(1, "89.5/-")
+	for user, want := range []experiment.KeptAttributes{nil, {"country": "DE"}, {"country": "DE"}} {
+		a.wantKept(user, want)
+	}
 }

@@ -54,7 +54,7 @@ func (s *Store) tryWriteDecisions(ctx context.Context, snap *experiment.Snapshot
 			db: db, snap: snap, now: s.timestamp(), exclusive: exclusive, enrollBatch: newEnrollBatch(nil, snap.Version()),
 			known: map[experiment.UnitKey]experiment.Known{}, conflictRows: map[rowKey]experiment.Assignment{}, strays: map[string][]byte{},
 			runs: map[experiment.RunOf]experiment.Run{}, overridden: map[rowKey]*time.Time{}, wasRewound: s.rewindMark() > 0,
-			versions: map[int32][]int64{},
+			versions: map[int32][]int64{}, mergedRepeats: map[rowKey]experiment.Assignment{},
 		}
 	}
 	if !exclusive {
@@ -88,6 +88,7 @@ type decisionWriter struct {
 	known            map[experiment.UnitKey]experiment.Known // by canonical ID, including the planned rows
 	versions         map[int32][]int64                       // the stored versions, by experiment ID
 	conflictRows     map[rowKey]experiment.Assignment        // the conflicts to record; only the keys are used
+	mergedRepeats    map[rowKey]experiment.Assignment        // the stored assignments of merged identities that a decision repeats; only the keys are used
 	strays           map[string][]byte                       // by layer, the concatenated fingerprints (key prefixes) of the strays
 	mergedIdentities [][16]byte                              // the merged identities that get new rows
 	needsNewVersion  bool                                    // a node would not make one of the assignments now, so the unit caches are stale
@@ -135,7 +136,25 @@ func (w *decisionWriter) run(ctx context.Context, decisions []experiment.Decided
 	if err := w.insert(ctx, decisions); err != nil {
 		return err
 	}
+	if err := w.exposeMergedRepeats(ctx); err != nil {
+		return err
+	}
 	return w.writeSideEffects(ctx)
+}
+
+// exposeMergedRepeats stores the early exposures of the IDs whose assignment a merge has overtaken, if another ID already holds that assignment.
+func (w *decisionWriter) exposeMergedRepeats(ctx context.Context) error {
+	if len(w.mergedRepeats) == 0 {
+		return nil
+	}
+	return w.db.Do(ctx, func(ctx context.Context, c *pgx.Conn) error {
+		var b pgx.Batch
+		b.Queue(tables.GenericPlanSQL)
+		b.Queue(tables.ShareErasuresSQL)
+		w.queueEarlyExposures(&b, newAssignmentColumns(w.mergedRepeats))
+		b.Queue(tables.AwaitStandbysIfUnwrittenSQL)
+		return c.SendBatch(ctx, &b).Close()
+	})
 }
 
 // timeOf returns the time to store for d. A time in the future comes from a wrong clock.
@@ -221,7 +240,9 @@ func (w *decisionWriter) plan(ctx context.Context, d experiment.Decided, state u
 		}
 		switch {
 		case fit.Present && !fit.Earlier:
-			w.Present++
+			if w.Present++; known.Person != nil {
+				w.mergedRepeats[rowKey{state.decisionKey(d.Unit.Key(), row.RunID), row.RunID}] = row
+			}
 		case fit.Beaten: // A conflicting assignment was stored first.
 			w.Conflicts++
 		case !w.exclusive && (fit.Late || known.Person != nil): // A node would not make this assignment now, or the unit has merged IDs.
@@ -323,6 +344,11 @@ func (w *decisionWriter) queueReordering(b *pgx.Batch, rows assignmentColumns, s
 		}
 		return err
 	})
+	w.queueEarlyExposures(b, rows)
+}
+
+// queueEarlyExposures queues the statements that store the exposures that have waited for the assignments in rows.
+func (w *decisionWriter) queueEarlyExposures(b *pgx.Batch, rows assignmentColumns) {
 	overrideTimes := make([]*time.Time, len(rows.units))
 	for i := range overrideTimes {
 		overrideTimes[i] = w.overridden[rowKey{rows.units[i], rows.runs[i]}]

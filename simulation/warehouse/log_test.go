@@ -186,6 +186,10 @@ func (s *shop) change(units int) {
 	}
 	n := s.IntN(units - 15)
 	s.assign(n, n+15) // Some of these assignments conflict with the existing treatment.
+	// Some exposures have named another ID of their merged identity.
+	s.exec(`UPDATE exposure x SET reported_key = (
+		SELECT o.unit_key FROM alias m JOIN alias o USING (person) WHERE m.unit_key = x.unit_key AND o.unit_key <> x.unit_key ORDER BY 1 LIMIT 1)
+		WHERE unit_key IN (SELECT unit_key FROM alias) AND get_byte(uuid_send(unit_key), 0) % 2 = 0`)
 	// Some purchases become versions of orders, and some of these become the copies that an earlier buyer keeps.
 	s.exec(`UPDATE event SET valid_from = occurred_at + (get_byte(uuid_send(id), 2) % 8 - 1) * interval '12 hours'
 		WHERE order_id = 'b' AND get_byte(uuid_send(id), 3) % 4 < 3`)

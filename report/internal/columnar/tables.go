@@ -16,7 +16,7 @@ import (
 )
 
 // format is the version of the copy's tables. A copy with another version, or with another number of event fields, is rebuilt.
-const format = 4
+const format = 5
 
 type column struct {
 	name string
@@ -63,7 +63,7 @@ func tables() []table {
 		{name: "assignment", source: 'a', keyColumns: 2, columns: []column{
 			unit, run, {"treatment", engine.Integer}, {"version", engine.Integer}, {"assigned_at", engine.Time}, imported, {"attributes", engine.Properties},
 		}},
-		{name: "exposure", source: 'x', keyColumns: 2, columns: []column{unit, run, {"exposed_at", engine.Time}, imported}},
+		{name: "exposure", source: 'x', keyColumns: 2, columns: []column{unit, run, {"exposed_at", engine.Time}, imported, {"reported_key", engine.UUID}}},
 		{name: "assignment_conflict", source: 'c', keyColumns: 2, columns: []column{unit, run, imported}},
 		{name: "alias", source: 'm', keyColumns: 1, columns: []column{unit, {"person", engine.UUID}}},
 		{name: "exclusion", source: 'o', keyColumns: 1, columns: []column{unit}},

@@ -1,6 +1,9 @@
 package eventsql
 
-import "strconv"
+import (
+	"context"
+	"strconv"
+)
 
 // tables holds the SQL expressions for the tables that imports write to.
 type tables struct{ assignment, exposure, conflict string }
@@ -59,11 +62,27 @@ func exposedIDsSQL(q *Query, s Scope) string {
 			WHERE ` + isCountedSQL(q, s))
 }
 
-// firstExposedIDsSQL restricts the result of exposedIDsSQL to the IDs under which the units were first exposed.
+// firstExposedIDsSQL restricts the result of exposedIDsSQL to the IDs that the units' first exposures named.
 func firstExposedIDsSQL(q *Query, s Scope, ids string) string {
+	t := s.tables(q)
 	return q.shared(`
-			SELECT listed.* FROM ` + ids + ` listed JOIN (` + assignmentsSQL(s.tables(q)) + `) a ON a.unit_key = listed.id
-			WHERE a.exposed_at IS NOT NULL AND ` + exposedSQL + ` <= listed.exposed`)
+			SELECT DISTINCT coalesce(x.reported_key, listed.id) AS id, listed.unit_key, listed.treatment, listed.exposed
+			FROM ` + ids + ` listed
+			JOIN ` + t.assignment + ` a ON a.unit_key = listed.id AND a.run_id = $1
+			JOIN ` + t.exposure + ` x ON x.unit_key = a.unit_key AND x.run_id = $1
+			WHERE greatest(x.exposed_at, a.assigned_at) <= listed.exposed`)
+}
+
+// ReportedID is an exposure that named another ID of a merged identity than the ID that holds the exposure.
+type ReportedID struct{ Holder, Reported string }
+
+// ListReportedIDs returns the unit keys of the run's exposures that named another ID.
+func (s Scope) ListReportedIDs(ctx context.Context) ([]ReportedID, error) {
+	if !s.Aliased {
+		return nil, nil
+	}
+	return collect[ReportedID](ctx, s.query(), "list the IDs that exposures named", `
+SELECT unit_key::text AS holder, reported_key::text AS reported FROM exposure WHERE run_id = $1 AND reported_key IS NOT NULL`)
 }
 
 // fromExposedSQL returns the FROM and WHERE clauses for the units (a) that the scope counts.

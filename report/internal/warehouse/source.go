@@ -39,6 +39,8 @@ type Request struct {
 	Metrics []experiment.Metric
 	By      string // the property of the breakdown, or ""
 
+	ReportedIDs []eventsql.ReportedID // Sinks do not have these IDs.
+
 	OffsetDeadline time.Time // deadline for the sink to reach the offset
 	QueryDeadline  time.Time // deadline for all queries
 }
@@ -85,7 +87,7 @@ func Read(ctx context.Context, c *clickhouse.Client, q Request, fill func(analys
 	if err != nil {
 		return nil, err
 	}
-	for _, step := range []func(context.Context) error{r.checkBackfill, r.findOutOfRange, r.findDuplicates, r.createMemberTables, r.findSegments} {
+	for _, step := range []func(context.Context) error{r.checkBackfill, r.findOutOfRange, r.findDuplicates, r.uploadReportedIDs, r.createMemberTables, r.findSegments} {
 		if err := step(ctx); err != nil {
 			return nil, err
 		}

@@ -45,7 +45,8 @@ FROM (SELECT unit_key, treatment, exposed, least(recent, 2000000000)::bigint AS 
         FROM (
           SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, e.occurred_at > $4::timestamptz AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.value, e.value::text::numeric AS digits, 0 AS scale
           FROM event e JOIN (
-            SELECT listed.* FROM (
+            SELECT DISTINCT coalesce(x.reported_key, listed.id) AS id, listed.unit_key, listed.treatment, listed.exposed
+            FROM (
               SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
                 greatest(a.exposed_at, a.assigned_at) AS exposed
               FROM (
@@ -70,12 +71,10 @@ FROM (SELECT unit_key, treatment, exposed, least(recent, 2000000000)::bigint AS 
                   ) merged
                   GROUP BY person, treatment, version) p JOIN alias m ON m.person = p.unit_key
               ) a
-              WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion UNION ALL SELECT m.person FROM (SELECT unit_key FROM exclusion) listed JOIN alias m USING (unit_key)) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1 UNION ALL SELECT m.person FROM (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1) listed JOIN alias m USING (unit_key)) AND greatest(a.exposed_at, a.assigned_at) <= $3::timestamptz) listed JOIN (
-              SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
-              FROM assignment a
-              LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
-              WHERE a.run_id = $1) a ON a.unit_key = listed.id
-            WHERE a.exposed_at IS NOT NULL AND greatest(a.exposed_at, a.assigned_at) <= listed.exposed) a ON a.id = e.unit_key
+              WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion UNION ALL SELECT m.person FROM (SELECT unit_key FROM exclusion) listed JOIN alias m USING (unit_key)) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1 UNION ALL SELECT m.person FROM (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1) listed JOIN alias m USING (unit_key)) AND greatest(a.exposed_at, a.assigned_at) <= $3::timestamptz) listed
+            JOIN assignment a ON a.unit_key = listed.id AND a.run_id = $1
+            JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
+            WHERE greatest(x.exposed_at, a.assigned_at) <= listed.exposed) a ON a.id = e.unit_key
           WHERE e.type = $2::text AND e.occurred_at >= a.exposed + $5::interval AND NOT (e.sender IS NOT DISTINCT FROM 3) AND (e.properties IS NOT NULL AND e.properties @> $6::jsonb)) seen) timed WHERE timing = 'counts') earlier
     GROUP BY unit_key, treatment, exposed) totals) history
 WHERE true
@@ -181,7 +180,8 @@ FROM (
               FROM (
                 SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, e.occurred_at > $4::timestamptz AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.value, e.value::text::numeric AS digits, 0 AS scale
                 FROM event e JOIN (
-                  SELECT listed.* FROM (
+                  SELECT DISTINCT coalesce(x.reported_key, listed.id) AS id, listed.unit_key, listed.treatment, listed.exposed
+                  FROM (
                     SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
                       greatest(a.exposed_at, a.assigned_at) AS exposed
                     FROM (
@@ -206,12 +206,10 @@ FROM (
                         ) merged
                         GROUP BY person, treatment, version) p JOIN alias m ON m.person = p.unit_key
                     ) a
-                    WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion UNION ALL SELECT m.person FROM (SELECT unit_key FROM exclusion) listed JOIN alias m USING (unit_key)) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1 UNION ALL SELECT m.person FROM (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1) listed JOIN alias m USING (unit_key)) AND greatest(a.exposed_at, a.assigned_at) <= $3::timestamptz) listed JOIN (
-                    SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
-                    FROM assignment a
-                    LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
-                    WHERE a.run_id = $1) a ON a.unit_key = listed.id
-                  WHERE a.exposed_at IS NOT NULL AND greatest(a.exposed_at, a.assigned_at) <= listed.exposed) a ON a.id = e.unit_key
+                    WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion UNION ALL SELECT m.person FROM (SELECT unit_key FROM exclusion) listed JOIN alias m USING (unit_key)) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1 UNION ALL SELECT m.person FROM (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1) listed JOIN alias m USING (unit_key)) AND greatest(a.exposed_at, a.assigned_at) <= $3::timestamptz) listed
+                  JOIN assignment a ON a.unit_key = listed.id AND a.run_id = $1
+                  JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
+                  WHERE greatest(x.exposed_at, a.assigned_at) <= listed.exposed) a ON a.id = e.unit_key
                 WHERE e.type = $2::text AND e.occurred_at >= a.exposed + $5::interval AND NOT (e.sender IS NOT DISTINCT FROM 3) AND (e.properties IS NOT NULL AND e.properties @> $6::jsonb)) seen) timed
             GROUP BY unit_key, treatment, timing, too_large, unsigned, period, scale) grouped) judged) act
       WHERE period IS NOT NULL

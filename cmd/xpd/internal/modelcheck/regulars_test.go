@@ -84,20 +84,42 @@ type regular struct {
 	exposures map[string][]shopmodel.Exposure // by experiment, with the treatments that xpd has chosen
 }
 
-// request asks for a treatment, which the customer sees immediately.
+// request asks for a treatment, which the customer sees immediately unless the request has a delayed exposure.
 type request struct {
 	at               time.Time
 	user, experiment string
 	attributes       map[string]any
+	delayed          *delayedExposure
+}
+
+type delayedExposure struct {
+	at, arrivesAt time.Time
+	user          string
 }
 
 func newRegulars(seed uint64) []*regular {
 	a, customers := newAuthor(seed), make([]*regular, regularCount)
 	for i := range customers {
 		a.story = shopmodel.Story{}
-		customers[i] = a.writeRegular(fmt.Sprint("regular", i))
+		if customers[i] = a.writeRegular(fmt.Sprint("regular", i)); i%3 > 0 {
+			customers[i].delayExposures(i%3 == 1)
+		}
 	}
 	return customers
+}
+
+// delayExposures makes the customer's exposures arrive after the sign-in, if there is one. If isOvertaken is set, the account is assigned, and the
+// anonymous ID is exposed before the sign-in. Otherwise the anonymous ID is assigned, and the account is exposed after the sign-in.
+func (c *regular) delayExposures(isOvertaken bool) {
+	for _, in := range c.story.SignIns {
+		c.requests = slices.CompactFunc(c.requests, func(a, b request) bool { return a.experiment == b.experiment })
+		for i := range c.requests {
+			r, arrivesAt := &c.requests[i], in.At.Add(time.Hour)
+			if r.user, r.delayed = in.Anonymous, (&delayedExposure{arrivesAt, arrivesAt, in.Account}); isOvertaken {
+				r.user, r.delayed = in.Account, &delayedExposure{r.at, arrivesAt, in.Anonymous}
+			}
+		}
+	}
 }
 
 func (a *author) writeRegular(name string) *regular {
@@ -108,10 +130,10 @@ func (a *author) writeRegular(name string) *regular {
 	}
 	for i, key := range []string{experimentKey, bannerKey, plainKey} {
 		if !a.oneIn(10) {
-			c.requests = append(c.requests, request{arrival, pick(a.random, ids...), key, a.attributes()})
+			c.requests = append(c.requests, request{arrival, pick(a.random, ids...), key, a.attributes(), nil})
 		}
 		if a.oneIn(6) { // A later request has other attributes, and sometimes another ID.
-			c.requests = append(c.requests, request{arrival.Add(time.Duration(1+i) * time.Hour), pick(a.random, ids...), key, a.attributes()})
+			c.requests = append(c.requests, request{arrival.Add(time.Duration(1+i) * time.Hour), pick(a.random, ids...), key, a.attributes(), nil})
 		}
 	}
 	if a.oneIn(15) {
@@ -282,6 +304,11 @@ func (f *fixture) enrollRegulars(customers []*regular, banner client.Experiment)
 	for _, c := range customers {
 		for _, r := range c.requests {
 			actions = append(actions, action{r.at, func() { c.exposures[r.experiment] = append(c.exposures[r.experiment], f.assignAndExpose(r)) }})
+			if e := r.delayed; e != nil {
+				actions = append(actions, action{e.arrivesAt, func() {
+					testkit.Must(f.client.Expose(ctx, client.Unit{Type: unitType, ID: e.user}, e.at, r.experiment))(f.t)
+				}})
+			}
 		}
 		for _, in := range c.story.SignIns {
 			actions = append(actions, action{in.At, func() {
@@ -296,11 +323,16 @@ func (f *fixture) enrollRegulars(customers []*regular, banner client.Experiment)
 	}
 }
 
+// assignAndExpose returns the exposure that follows the request, and reports the exposure unless it is delayed.
 func (f *fixture) assignAndExpose(r request) shopmodel.Exposure {
 	ctx, unit := f.t.Context(), client.Unit{Type: unitType, ID: r.user}
 	answers := testkit.Must(f.client.TreatmentsOfMany(ctx, []client.Question{{Unit: unit, Experiments: []string{r.experiment}, Attributes: r.attributes}}))(f.t)
-	testkit.Must(f.client.Expose(ctx, unit, r.at, r.experiment))(f.t)
 	e := shopmodel.Exposure{At: r.at, User: r.user, Treatment: answers[0].Treatment(r.experiment).Treatment, Attributes: shopmodel.Properties{}}
+	if r.delayed == nil {
+		testkit.Must(f.client.Expose(ctx, unit, r.at, r.experiment))(f.t)
+	} else {
+		e.At, e.User = r.delayed.at, r.delayed.user
+	}
 	if r.experiment != bannerKey {
 		return e
 	}

@@ -75,6 +75,11 @@ WITH versioned AS MATERIALIZED (
 UPDATE event e SET order_id = coalesce((SELECT hash FROM versioned WHERE order_id = e.order_id), md5(order_id || $3))
 WHERE unit_key = ANY ($1::uuid[]) AND order_id IS NOT NULL AND ` + isEarlierEventSQL
 
+// anonymizeReportedKeySQL replaces the key $1 in the exposures that other IDs of its merged identity hold.
+const anonymizeReportedKeySQL = `
+UPDATE exposure SET reported_key = $2
+WHERE reported_key = $1 AND unit_key = ANY (ARRAY(SELECT o.unit_key FROM alias m JOIN alias o ON o.person = m.person WHERE m.unit_key = $1))`
+
 // queueAnonymization replaces the key of one ID with a random key.
 func queueAnonymization(b *pgx.Batch, old [16]byte, before pgtype.Timestamptz, counts *experiment.Forgotten) {
 	var anonymous [16]byte
@@ -89,6 +94,8 @@ func queueAnonymization(b *pgx.Batch, old [16]byte, before pgtype.Timestamptz, c
 		Exec(addTo(&counts.Assignments))
 	const followAssignment = ` SET unit_key = $2 WHERE unit_key = $1 AND run_id NOT IN (SELECT run_id FROM assignment WHERE unit_key = $1)`
 	b.Queue(`UPDATE exposure`+followAssignment, old, anonymous).Exec(addTo(&counts.Exposures))
+	b.Queue(`UPDATE exposure SET reported_key = NULL WHERE unit_key = $1 AND reported_key IS NOT NULL`, old) // These rows outlast their merge.
+	b.Queue(anonymizeReportedKeySQL, old, anonymous)
 	b.Queue(`UPDATE event SET unit_key = $3 WHERE unit_key = $1 AND `+isEarlierEventSQL, old, before, anonymous).Exec(addTo(&counts.Events))
 	b.Queue(`UPDATE assignment_conflict`+followAssignment, old, anonymous)
 	b.Queue(`UPDATE exclusion SET unit_key = $2, reason = '' WHERE unit_key = $1 AND at < $3`, old, anonymous, before)

@@ -350,7 +350,7 @@ WHERE a.unit_key = i.unit_key AND a.run_id = $1 AND a.treatment = i.treatment AN
 
 	// correctExposedAtSQL replaces the default time, and a later time if the rows are exposures ($3).
 	correctExposedAtSQL = `
-UPDATE exposure x SET exposed_at = i.at
+UPDATE exposure x SET exposed_at = i.at, reported_key = NULL
 FROM ` + earliestRowsSQL + ` JOIN assignment a ON a.unit_key = i.unit_key AND a.run_id = $1 AND a.treatment = i.treatment
 WHERE x.unit_key = i.unit_key AND x.run_id = $1 AND ($3 AND x.exposed_at > i.at OR x.exposed_at = $2 AND a.assigned_at <> $2 AND i.at IS NOT NULL)`
 )
