@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"math"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -155,15 +156,23 @@ func TestAdjustment_plansWithTheReductionOfTheControl(t *testing.T) {
 	}
 }
 
-func TestAdjustment_losesAtMostTheWholeRate(t *testing.T) {
+func TestAdjustment_losesAtMostTheWholeValue(t *testing.T) {
 	t.Parallel()
-	s := newStory(t, nil)
+	s := newStory(t, func(d *experiment.Definition) {
+		for _, kind := range []experiment.MetricKind{experiment.MetricCount, experiment.MetricSales, experiment.MetricActiveDays} {
+			d.Metrics = append(d.Metrics, experiment.Metric{Key: string(kind), Kind: kind, Event: experiment.EventPurchase})
+		}
+	})
 	a, b := s.exposeNewUnits("a", 300), s.exposeNewUnits("b", 300)
 	s.recordPurchases(s.now().Add(-5*day), append(a[:100:100], b[:130]...)...)
 	s.recordPurchases(s.now(), a[:100]...)
 	s.advanceClock(time.Hour)
-	if lift := s.expectAdjusted(nil).Lift.Estimate.Value; lift != -1 {
-		t.Errorf("a treatment without buyers has the lift %g, want -1", lift)
+	r := s.readCurrentReport()
+	for _, m := range r.Metrics {
+		c := m.Comparisons()[0]
+		if _, lift, _ := c.Shown(r.Method); c.Adjusted == nil || lift.Estimate.Value != -1 || lift.Interval.Low != -1 || lift.Interval.High < -1 {
+			t.Errorf("a treatment without buyers has the lift %+v in %s, want an adjusted lift of -1", lift, m.Metric)
+		}
 	}
 }
 
@@ -231,6 +240,9 @@ func TestReport_warnsOfEventsOfAnotherUnitType(t *testing.T) {
 	}
 	expectTypes(`[{"event":"purchase","unit_type":"company","expected":"user","share":1}]`)
 	s.expectReport("0/20 0/20", `100 % of the events "purchase" name a unit of the type company, but the experiment compares units of the type user`)
+	if problems := s.readCurrentReport().Gist().Troubles; !slices.Contains(problems, "events name another unit type") {
+		t.Errorf("the summary has the problems %q", problems)
+	}
 	if h := testkit.Must(s.History(t.Context(), "button", content.HistoryQuery{}))(t); !strings.Contains(fmt.Sprint(h.Warnings), "of the type company") {
 		t.Errorf("the daily history has the warnings %q", h.Warnings)
 	}

@@ -3,6 +3,7 @@ package analysis
 import (
 	"fmt"
 	"math"
+	"slices"
 
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/report/content"
@@ -34,6 +35,7 @@ func addRobustTest(t *testSpec, metricMethod method, m experiment.Metric, strata
 	contributors := countContributors(m, strata)
 	t.contributors, t.isSparse = contributors, !isPlainRate && contributors < minContributors
 	t.isConcentrated = m.Per != "" && min(effective[0], effective[1]) < minEffectiveUnits
+	limitsLoss := t.isRegressed && cannotBeNegative(m, strata)
 	t.robust = func(alpha float64) (r robust.Result, err error) {
 		if isPlainRate {
 			r, err = robust.CompareRates(strata[0].Control.proportion(), strata[0].Treatment.proportion(), alpha)
@@ -43,24 +45,40 @@ func addRobustTest(t *testSpec, metricMethod method, m experiment.Metric, strata
 		if m.Margin > 0 || !m.Kind.Traits().Share { // The variance of a rate follows from the rate itself.
 			r = r.AllowForRareLosses(means, alpha)
 		}
-		if m.Kind.Traits().Share && r.Lift.Defined {
-			r.Lift.Low, r.Lift.High = max(r.Lift.Low, -1), max(r.Lift.High, -1) // a rate cannot fall below 0, but Fieller's interval can
+		if m.Kind.Traits().Share || limitsLoss {
+			r.Lift = limitLoss(r.Lift)
 		}
 		return r, err
 	}
-	limitAdjustedLoss(t, m)
+	if limitsLoss {
+		limitAdjustedLoss(t)
+	}
 }
 
-// limitAdjustedLoss keeps the adjusted lift of a rate from falling below -100 %, as its interval does.
-func limitAdjustedLoss(t *testSpec, m experiment.Metric) {
-	if !t.isRegressed || !m.Kind.Traits().Share {
-		return
+// cannotBeNegative reports whether the sums show that a treatment can lose at most the whole value of m. Orders and refunds count together.
+func cannotBeNegative(m experiment.Metric, strata []robust.Stratum[sums]) bool {
+	const rounding = 1e-9
+	isNegative := func(s sums) bool {
+		hasNegativeEvents := m.Kind.Traits().NeedsValue && s.capped == 0 && s.volume > s.summary.Sum*(1+rounding)
+		return s.summary.Sum < 0 || hasNegativeEvents
 	}
+	return !slices.ContainsFunc(strata, func(s robust.Stratum[sums]) bool { return isNegative(s.Control) || isNegative(s.Treatment) })
+}
+
+// limitLoss truncates the interval of a lift at -100 %, which Fieller's interval and the adjustment can exceed.
+func limitLoss(lift figure.Interval) figure.Interval {
+	lift.Low, lift.High = max(lift.Low, -1), max(lift.High, -1)
+	return lift
+}
+
+// limitAdjustedLoss keeps the adjusted lift from falling below -100 %.
+func limitAdjustedLoss(t *testSpec) {
 	test := t.test
 	t.test = func(alpha float64) (*content.Comparison, error) {
 		c, err := test(alpha)
 		if err == nil {
-			c.Adjusted.Lift.Estimate.Value = max(c.Adjusted.Lift.Estimate.Value, -1)
+			lift := &c.Adjusted.Lift
+			lift.Estimate.Value, lift.Interval = max(lift.Estimate.Value, -1), limitLoss(lift.Interval)
 		}
 		return c, err
 	}
