@@ -1,7 +1,6 @@
 package report
 
 import (
-	"math"
 	"slices"
 	"time"
 
@@ -28,8 +27,8 @@ const (
 // chooseMinInterval returns the lowest age at which live traffic makes a result due, or 0 if the result is not to be stored.
 func (r *reading) chooseMinInterval(units int64) time.Duration {
 	// A small result must include the latest events even on a busy host, so it is stored only if requests are about to time out.
-	isSmall := units < r.o.StoreAbove/5 && r.took < DefaultTimeout/2
-	if r.o.StoreAbove == math.MaxInt64 || units < r.o.StoreAbove && (r.took < slowThreshold || isSmall) {
+	isSmall := units < r.o.StoreAbove/5 && r.took < max(r.o.Timeout, DefaultTimeout)/2
+	if units < r.o.StoreAbove && (r.took < slowThreshold || isSmall) {
 		return 0
 	}
 	if r.engine == content.FromDuckDB {

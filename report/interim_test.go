@@ -66,7 +66,9 @@ func newStoryOn(t *testing.T, f fixture, change func(*experiment.Definition)) *s
 		},
 	})
 	testkit.NoError(s.t, err)
-	s.Reporter, err = report.New(report.Options{DB: db, Writer: db, Experiments: s.Store, Past: s.Store, Domains: s.Store, Now: s.now, StoreAbove: math.MaxInt64})
+	s.Reporter, err = report.New(report.Options{
+		DB: db, Writer: db, Experiments: s.Store, Past: s.Store, Domains: s.Store, Now: s.now, StoreAbove: math.MaxInt64, Timeout: time.Hour,
+	})
 	testkit.NoError(s.t, err)
 	s.d = experiment.Definition{
 		Key: "button", Layer: "shop", Metrics: []experiment.Metric{newBoughtMetric()},
@@ -103,7 +105,7 @@ func runOnBothEngines(t *testing.T, change func(*experiment.Definition), scenari
 
 func (s *story) useEngine() {
 	s.t.Helper()
-	s.Reporter = s.runReporter(s.t, report.Options{Engine: reporttest.Engine(s.t), StoreAbove: math.MaxInt64, Now: s.now})
+	s.Reporter = s.runReporter(s.t, report.Options{Engine: reporttest.Engine(s.t), StoreAbove: math.MaxInt64, Timeout: time.Hour, Now: s.now})
 }
 
 func (s *story) now() time.Time {

@@ -47,7 +47,7 @@ type Options struct {
 	SinkKeys func(pipeline.Sink) (pipeline.Keys, error) // returns this host's credentials for a sink; if nil, no report is read from a sink
 
 	Engine     EngineOptions // requires Writer
-	StoreAbove int64         // the number of units from which a result is stored; 0 means 100,000, and math.MaxInt64 stores no result
+	StoreAbove int64         // the number of units from which a result is stored; 0 means 100,000
 	// OlderNodes lists the nodes that may run a release with incremental aggregates. If it is nil, their tables are never dropped.
 	OlderNodes func() []string
 }

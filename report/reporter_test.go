@@ -102,7 +102,7 @@ func (f fixture) runReporter(t *testing.T, o report.Options) *report.Reporter {
 // withEngine returns the fixture with a reporter that computes every result on the report engine.
 func (f fixture) withEngine(t *testing.T) fixture {
 	t.Helper()
-	f.Reporter = f.runReporter(t, report.Options{Engine: reporttest.Engine(t), StoreAbove: math.MaxInt64})
+	f.Reporter = f.runReporter(t, report.Options{Engine: reporttest.Engine(t), StoreAbove: math.MaxInt64, Timeout: time.Hour})
 	return f
 }
 
