@@ -2,6 +2,7 @@ package report_test
 
 import (
 	"fmt"
+	"maps"
 	"testing"
 	"time"
 
@@ -9,6 +10,7 @@ import (
 
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/internal/pgtest"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/report"
 )
 
@@ -74,4 +76,50 @@ func TestReport_everyRunKeepsItsResult(t *testing.T) {
 	must(nil, err)
 	must(a.Remove(ctx, 0, found.Months))
 	expectSameResults("without events", report.Settings{}, true)
+}
+
+// Each run has its own randomization, so its treatments are separate groups. A unit counts in its first run that overlaps the report's run.
+func TestBreakdown_byAnExperimentWithSeveralRuns(t *testing.T) {
+	t.Parallel()
+	runOnBothEngines(t, nil, func(s *story) {
+		t, ctx := s.t, s.t.Context()
+		s.startInOwnLayer(t, experiment.Definition{Key: "banner", Treatments: []experiment.Treatment{{Key: "off", Control: true, Weight: 1}, {Key: "on", Weight: 1}}})
+		ids := units("u", 20)
+		assign := func(treatment string, ids []string) {
+			in := experiment.AssignmentImport{Experiment: "banner", UnitType: "user"}
+			for _, id := range ids {
+				in.Rows = append(in.Rows, experiment.ImportedAssignment{Unit: unit(id), Treatment: treatment, At: s.now()})
+			}
+			if got := testkit.Must(s.ImportAssignments(ctx, in))(t); got.Inserted != len(ids) {
+				t.Fatalf("the import returned %+v, want %d rows", got, len(ids))
+			}
+		}
+		restart := func(key string) {
+			s.advanceClock(time.Hour)
+			testkit.Must(s.MoveExperiment(ctx, key, experiment.StateStopped, 0))(t)
+			s.advanceClock(time.Hour)
+			testkit.Must(s.StepExperiment(ctx, key, experiment.Step{NewRun: true}, 0))(t)
+			s.advanceClock(time.Hour)
+		}
+		assign("on", ids) // This run ends before the report's run starts.
+		restart("banner")
+		restart("button")
+		assign("on", ids[:3])
+		assign("off", ids[3:8])
+		restart("banner")
+		assign("off", ids[:2])
+		assign("on", ids[6:14])
+		s.importExposures(t, "a", s.now(), ids...)
+		s.moveToState(experiment.StateStopped)
+		restart("banner")
+		assign("off", ids) // This run starts after the report's run has stopped.
+
+		got := map[string]int64{}
+		for _, segment := range testkit.Must(s.ReportWith(ctx, "button", report.Settings{By: "experiment:banner"}))(t).Segments {
+			got[segment.Segment] = segment.Treatments[0].Exposed
+		}
+		if want := map[string]int64{"on (run 2)": 3, "off (run 2)": 5, "on (run 3)": 6, "": 6}; !maps.Equal(got, want) {
+			t.Errorf("the groups have the sizes %v, want %v", got, want)
+		}
+	})
 }
