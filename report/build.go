@@ -92,6 +92,7 @@ func (r *reading) buildReport(ctx context.Context, e experiment.Experiment, isFr
 		}
 		r.runAge.Store(int64(r.now.Sub(*cmp.Or(pace.First, &e.Run.StartedAt))))
 		events := eventsql.NewScope(v, *e.Run, settings, r.now).Stratified(analysis.StrataOf(e, weights)).Keeping(e)
+		events = events.SharingHistories(analysis.MetricsOf(e))
 		if result, err = r.readResults(ctx, reportRequest{e, weights, settings, events, sink}, &out); err != nil || out.MovedOut {
 			return err
 		}

@@ -4,7 +4,6 @@ import (
 	"time"
 
 	"github.com/xpd-platform/xpd/experiment"
-	"github.com/xpd-platform/xpd/report/internal/analysis"
 )
 
 // Bounds exposes the limits of a Scope to code that generates the equivalent queries in another SQL dialect. A nil time
@@ -55,20 +54,12 @@ func EventFilters(s Scope, m experiment.Metric) (primary, secondary EventFilter)
 // HistoryFilters returns the filters for the events from which a metric's covariates come: one for its own events, and one for the other events
 // of a ratio's denominator. The result is empty if the run does not adjust m.
 func HistoryFilters(s Scope, m experiment.Metric) (filters []EventFilter) {
-	if !s.usesHistory(m) {
-		return nil
-	}
-	all := []eventFilter{s.filterFor(m)}
-	if m.Per != "" && !analysis.IsAverage(m) {
-		denominator, _ := secondaryFilter(s, m)
-		all = append(all, denominator)
-	}
-	for _, c := range all {
+	for _, c := range s.listHistoryFilters(m) {
 		kind := experiment.MetricMean
 		if c.event == experiment.EventPurchase {
 			kind = experiment.MetricSales
 		}
-		filters = append(filters, exportFilter(s.beforeExposure(c), kind.Traits()))
+		filters = append(filters, exportFilter(c, kind.Traits()))
 	}
 	return filters
 }

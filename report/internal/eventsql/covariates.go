@@ -45,10 +45,25 @@ func (s Scope) beforeExposure(c eventFilter) eventFilter {
 	return c
 }
 
+// listHistoryFilters returns the filter for the events of m, and another filter if a ratio has other events in its denominator.
+func (s Scope) listHistoryFilters(m experiment.Metric) []eventFilter {
+	if !s.usesHistory(m) {
+		return nil
+	}
+	filters := []eventFilter{s.beforeExposure(s.filterFor(m))}
+	if m.Per != "" && !analysis.IsAverage(m) {
+		denominator, _ := secondaryFilter(s, m)
+		filters = append(filters, s.beforeExposure(denominator))
+	}
+	return filters
+}
+
 // historyTotalsSQL returns a FROM item with the totals of each unit that has a history of the events of c. The amount is the sales of
 // purchases, and the value of other events.
 func historyTotalsSQL(q *Query, s Scope, c eventFilter) string {
-	c = s.beforeExposure(c)
+	if q.duck != nil && len(s.historyTypes) > 1 && c.selectsWholeType() && slices.Contains(s.historyTypes, c.event) {
+		return sharedHistoryTotalsSQL(q, s, c)
+	}
 	var events string
 	if c.event == experiment.EventPurchase {
 		events = `
@@ -69,15 +84,15 @@ func historyTotalsSQL(q *Query, s Scope, c eventFilter) string {
 
 // covariatesSQL selects the covariates z0, z1, … of the units that have a history.
 func covariatesSQL(q *Query, s Scope, m experiment.Metric) string {
-	totals := historyTotalsSQL(q, s, s.filterFor(m))
-	if m.Per != "" && !analysis.IsAverage(m) {
-		denominator, _ := secondaryFilter(s, m)
+	filters := s.listHistoryFilters(m)
+	totals := historyTotalsSQL(q, s, filters[0])
+	if len(filters) > 1 {
 		totals = q.shared(`
 		SELECT unit_key, treatment, exposed, max(events) AS events, sum(amount)::bigint AS amount, max(recent) AS recent, max(denominators) AS denominators
 		FROM (
 			SELECT *, 0 AS denominators FROM ` + totals + ` own
 			UNION ALL
-			SELECT unit_key, treatment, exposed, 0, 0, 0, events FROM ` + historyTotalsSQL(q, s, denominator) + ` other
+			SELECT unit_key, treatment, exposed, 0, 0, 0, events FROM ` + historyTotalsSQL(q, s, filters[1]) + ` other
 		) together
 		GROUP BY unit_key, treatment, exposed`)
 	}

@@ -2,6 +2,8 @@ package eventsql
 
 import (
 	"context"
+	"slices"
+	"strconv"
 
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/internal/engine"
@@ -43,6 +45,42 @@ func resolveOrdersOnEngineSQL(q *Query, s Scope, purchases string) string {
 		SELECT *, late AS is_late, false AS distrusted, false AS superseded, false AS overruled, items_total = 0 AND ` + isVersionSQL() + ` AS is_void,
 			CASE WHEN items_total >= 0 OR order_id IS NULL THEN occurred_at END AS placed_at, items_total >= 0 AS stands, items_total < 0 AS comes_off
 		FROM ` + purchases + ` ANTI JOIN ` + repeated + ` USING (unit_key, order_id)`
+}
+
+// SharingHistories returns a copy of s that reads the unfiltered histories of the metrics in one scan of the events.
+func (s Scope) SharingHistories(metrics []experiment.Metric) Scope {
+	s.historyTypes = nil
+	for _, m := range metrics {
+		for _, c := range s.listHistoryFilters(m) {
+			if c.selectsWholeType() && !slices.Contains(s.historyTypes, c.event) {
+				s.historyTypes = append(s.historyTypes, c.event)
+			}
+		}
+	}
+	return s
+}
+
+// selectsWholeType reports whether c reads the values of all events of a type other than purchase.
+func (c eventFilter) selectsWholeType() bool {
+	return c.event != experiment.EventPurchase && c.where == nil && c.rule == nil && c.property == "" && !c.skipUnsigned
+}
+
+// sharedHistoryTotalsSQL is historyTotalsSQL for one of s.historyTypes. DuckDB evaluates CASE much faster than IN or FILTER.
+func sharedHistoryTotalsSQL(q *Query, s Scope, c eventFilter) string {
+	var branches string
+	for no, eventType := range s.historyTypes {
+		branches += ` WHEN ` + q.Arg(eventType, "text") + ` THEN ` + strconv.Itoa(no)
+	}
+	anyType := c
+	anyType.event = ""
+	totals := q.shared(`
+		SELECT type_no, unit_key, treatment, exposed, count(*) AS events,
+			least(greatest(sum(` + HistoryValueSQL(`coalesce(value, 0)`) + `::bigint), -9e15), 9e15)::bigint AS amount,
+			count(CASE WHEN occurred_at >= exposed + ` + q.Arg(-analysis.RecentPeriod, "interval") + ` THEN 1 END) AS recent
+		FROM (` + exposedEventsSQL(q, s, anyType, `, e.value, CASE e.type`+branches+` END AS type_no`) + `) seen
+		WHERE type_no IS NOT NULL AND NOT late AND occurred_at < exposed + ` + q.Arg(c.to, "interval") + `
+		GROUP BY type_no, unit_key, treatment, exposed`)
+	return `(SELECT * EXCLUDE (type_no) FROM ` + totals + ` WHERE type_no = ` + strconv.Itoa(slices.Index(s.historyTypes, c.event)) + `)`
 }
 
 // propertyOnEngineSQL is Query.propertySQL for DuckDB. The stored text of a number has the trailing zeros that PostgreSQL prints.

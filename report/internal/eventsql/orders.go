@@ -199,14 +199,18 @@ func classifiedPurchasesSQL(q *Query, s Scope, c eventFilter, kind experiment.Me
 	if c.property == "" {
 		columns, outOfRange = append(columns, `e.value`, q.decimalColumnsSQL()), outOfRangeSQL(kind)
 	}
+	share := q.shared
+	if c.isHistory { // Only one statement reads these orders, so a temporary table would only cost time.
+		share = func(sql string) string { return `(` + sql + `)` }
+	}
 	all := c
 	all.where, all.rule = nil, nil
 	columns = append(columns, c.orderPropertyColumnsSQL(q)...)
-	purchases := resolveOrdersSQL(q, s, `SELECT *, `+outOfRange+` AS out_of_range FROM `+q.shared(exposedEventsSQL(q, s, all, strings.Join(columns, `, `)))+` e`)
+	purchases := resolveOrdersSQL(q, s, `SELECT *, `+outOfRange+` AS out_of_range FROM `+share(exposedEventsSQL(q, s, all, strings.Join(columns, `, `)))+` e`)
 	return c.markNewSQL(q, s, `fate = 'counts' AND stands AND NOT cancelled`, `placed_at`, `
 		SELECT *, CASE WHEN is_late OR `+isAfterCutoffSQL(q, s, `placed_at`)+` THEN 'after' WHEN out_of_range THEN 'out of range'
 			WHEN placed_at IS NULL THEN 'stray' `+c.windowSQL(q, `placed_at`)+`
 			WHEN overruled OR NOT (stands OR comes_off) THEN 'corrected' ELSE 'counts' END AS fate,
 			stands AND is_void AS cancelled
-		FROM `+q.shared(c.filterOrdersSQL(q, purchases))+` purchase`)
+		FROM `+share(c.filterOrdersSQL(q, purchases))+` purchase`)
 }

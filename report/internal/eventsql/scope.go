@@ -91,6 +91,7 @@ type Scope struct {
 
 	method         experiment.RunMethod
 	keptAttributes []string // the attributes that the run's assignments may have
+	historyTypes   []string // the event types whose histories the report engine reads together; see SharingHistories
 
 	endsAtExposure bool          // each unit's exposure replaces until as the cutoff for its orders
 	cutoffOffset   time.Duration // added to the exposure for that cutoff
