@@ -170,7 +170,7 @@ type siteSwitchover struct {
 
 // startSiteSwitchover requests the switchover. If the response is lost, it succeeds without repeating the request.
 func startSiteSwitchover(ctx context.Context, active site, reason string) (*siteSwitchover, error) {
-	standby, err := active.Env.WithPeerSite(active.status.Site)
+	standby, err := active.WithPeerSite(active.status.Site)
 	if err != nil {
 		return nil, err
 	}
