@@ -238,17 +238,14 @@ func (w *decisionWriter) plan(ctx context.Context, d experiment.Decided, state u
 		for _, spoiled := range fit.Spoils { // the runs whose reports must exclude the unit
 			w.conflictRows[rowKey{key, spoiled}] = row
 		}
-		switch {
+		switch k := (rowKey{state.decisionKey(d.Unit.Key(), row.RunID), row.RunID}); {
 		case fit.Present && !fit.Earlier:
-			if w.Present++; known.Person != nil {
-				w.mergedRepeats[rowKey{state.decisionKey(d.Unit.Key(), row.RunID), row.RunID}] = row
-			}
+			w.trackRepeat(k, row, known.Person != nil)
 		case fit.Beaten: // A conflicting assignment was stored first.
 			w.Conflicts++
 		case !w.exclusive && (fit.Late || known.Person != nil): // A node would not make this assignment now, or the unit has merged IDs.
 			deferred.Treatments = append(deferred.Treatments, g)
 		default:
-			k := rowKey{state.decisionKey(d.Unit.Key(), row.RunID), row.RunID}
 			if _, isRepeat := w.pending[k]; isRepeat {
 				w.Present++
 			}
@@ -263,6 +260,13 @@ func (w *decisionWriter) plan(ctx context.Context, d experiment.Decided, state u
 	}
 	w.trackOverridden(d, state, known)
 	return nil
+}
+
+// trackRepeat records a decision that repeats the assignment k. isMerged is true if the unit has several IDs.
+func (w *decisionWriter) trackRepeat(k rowKey, row experiment.Assignment, isMerged bool) {
+	if w.Present++; isMerged {
+		w.mergedRepeats[k] = row
+	}
 }
 
 // trackOverridden records in which experiments of d another experiment overrides a parameter. known includes the planned rows.

@@ -35,7 +35,7 @@ func addRobustTest(t *testSpec, metricMethod method, m experiment.Metric, strata
 	contributors := countContributors(m, strata)
 	t.contributors, t.isSparse = contributors, !isPlainRate && contributors < minContributors
 	t.isConcentrated = m.Per != "" && min(effective[0], effective[1]) < minEffectiveUnits
-	limitsLoss := t.isRegressed && cannotBeNegative(m, strata)
+	limitsLoss := hasLimitedLoss(t.isRegressed, m, strata)
 	t.robust = func(alpha float64) (r robust.Result, err error) {
 		if isPlainRate {
 			r, err = robust.CompareRates(strata[0].Control.proportion(), strata[0].Treatment.proportion(), alpha)
@@ -50,19 +50,18 @@ func addRobustTest(t *testSpec, metricMethod method, m experiment.Metric, strata
 		}
 		return r, err
 	}
-	if limitsLoss {
-		limitAdjustedLoss(t)
-	}
+	limitAdjustedLoss(t, limitsLoss)
 }
 
-// cannotBeNegative reports whether the sums show that a treatment can lose at most the whole value of m. Orders and refunds count together.
-func cannotBeNegative(m experiment.Metric, strata []robust.Stratum[sums]) bool {
+// hasLimitedLoss reports whether a comparison is adjusted, and its sums show that the treatment can lose at most the whole value of m. Orders
+// and their refunds count together.
+func hasLimitedLoss(isRegressed bool, m experiment.Metric, strata []robust.Stratum[sums]) bool {
 	const rounding = 1e-9
 	isNegative := func(s sums) bool {
 		hasNegativeEvents := m.Kind.Traits().NeedsValue && s.capped == 0 && s.volume > s.summary.Sum*(1+rounding)
 		return s.summary.Sum < 0 || hasNegativeEvents
 	}
-	return !slices.ContainsFunc(strata, func(s robust.Stratum[sums]) bool { return isNegative(s.Control) || isNegative(s.Treatment) })
+	return isRegressed && !slices.ContainsFunc(strata, func(s robust.Stratum[sums]) bool { return isNegative(s.Control) || isNegative(s.Treatment) })
 }
 
 // limitLoss truncates the interval of a lift at -100 %, which Fieller's interval and the adjustment can exceed.
@@ -71,8 +70,11 @@ func limitLoss(lift figure.Interval) figure.Interval {
 	return lift
 }
 
-// limitAdjustedLoss keeps the adjusted lift from falling below -100 %.
-func limitAdjustedLoss(t *testSpec) {
+// limitAdjustedLoss keeps the adjusted lift from falling below -100 %, if isLimited is set.
+func limitAdjustedLoss(t *testSpec, isLimited bool) {
+	if !isLimited {
+		return
+	}
 	test := t.test
 	t.test = func(alpha float64) (*content.Comparison, error) {
 		c, err := test(alpha)

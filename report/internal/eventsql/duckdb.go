@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/internal/engine"
@@ -67,9 +68,9 @@ func (c eventFilter) selectsWholeType() bool {
 
 // sharedHistoryTotalsSQL is historyTotalsSQL for one of s.historyTypes. DuckDB evaluates CASE much faster than IN or FILTER.
 func sharedHistoryTotalsSQL(q *Query, s Scope, c eventFilter) string {
-	var branches string
+	var branches []string
 	for no, eventType := range s.historyTypes {
-		branches += ` WHEN ` + q.Arg(eventType, "text") + ` THEN ` + strconv.Itoa(no)
+		branches = append(branches, `WHEN `+q.Arg(eventType, "text")+` THEN `+strconv.Itoa(no))
 	}
 	anyType := c
 	anyType.event = ""
@@ -77,7 +78,7 @@ func sharedHistoryTotalsSQL(q *Query, s Scope, c eventFilter) string {
 		SELECT type_no, unit_key, treatment, exposed, count(*) AS events,
 			least(greatest(sum(` + HistoryValueSQL(`coalesce(value, 0)`) + `::bigint), -9e15), 9e15)::bigint AS amount,
 			count(CASE WHEN occurred_at >= exposed + ` + q.Arg(-analysis.RecentPeriod, "interval") + ` THEN 1 END) AS recent
-		FROM (` + exposedEventsSQL(q, s, anyType, `, e.value, CASE e.type`+branches+` END AS type_no`) + `) seen
+		FROM (` + exposedEventsSQL(q, s, anyType, `, e.value, CASE e.type `+strings.Join(branches, " ")+` END AS type_no`) + `) seen
 		WHERE type_no IS NOT NULL AND NOT late AND occurred_at < exposed + ` + q.Arg(c.to, "interval") + `
 		GROUP BY type_no, unit_key, treatment, exposed`)
 	return `(SELECT * EXCLUDE (type_no) FROM ` + totals + ` WHERE type_no = ` + strconv.Itoa(slices.Index(s.historyTypes, c.event)) + `)`

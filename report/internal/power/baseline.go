@@ -46,19 +46,20 @@ func (p *PastExperiment) listBaselines(q content.PowerQuery) (baselines, error) 
 	}
 	observed := p.cumulativeUnits()
 	ages, pastAges := listAges(forecast(observed, 1)), listAges(forecast(p.countUnits(max(len(p.days), 1)), 1))
-	out, wholeAge, past := make(baselines, maxDays), p.measureAge(), 0
-	for i := range out {
+	var out baselines
+	wholeAge, past := p.measureAge(), 0
+	for i, age := range ages {
 		// After the past run's enrollment, its units aged faster than those of a run that still enrolls, so days are matched by age.
-		for past+1 < len(p.days) && past < i && (i < len(observed) || pastAges[past+1] <= ages[i]) {
+		for past+1 < len(p.days) && past < i && (i < len(observed) || pastAges[past+1] <= age) {
 			past++
 		}
 		switch {
 		case p.days != nil && p.findControl(p.days[past].Metric).Units >= minControlUnits:
-			out[i] = p.describeControl(p.days[past].Metric, p.days[past].Exposed)
-		case ages[i] < wholeAge:
-			out[i] = shorten(whole, ages[i]/wholeAge, p.metric.DefinedAs.Per != "")
+			out = append(out, p.describeControl(p.days[past].Metric, p.days[past].Exposed))
+		case age < wholeAge:
+			out = append(out, shorten(whole, age/wholeAge, p.metric.DefinedAs.Per != ""))
 		default:
-			out[i] = whole
+			out = append(out, whole)
 		}
 	}
 	return out, nil
