@@ -10,6 +10,7 @@ import (
 
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/experiment/pgstore/internal/tables"
+	"github.com/xpd-platform/xpd/internal/eventfields"
 )
 
 // exportPage is the number of rows per query. It is small enough that a page is cheap to repeat after a failover and
@@ -82,7 +83,7 @@ func (s *Store) ExportEvents(ctx context.Context, f experiment.EventFilter, writ
 		}
 		page, err = pgx.CollectRows(rows, func(r pgx.CollectableRow) (experiment.EventRow, error) {
 			var e experiment.EventRow
-			err := r.Scan(tables.AppendPlainTargets([]any{
+			err := r.Scan(eventfields.AppendPlainTargets([]any{
 				&at, &e.Unit.Type, &e.Unit.ID, &e.Type, &e.OccurredAt, &e.ReceivedAt, &e.Sender,
 				(*zeronull.Timestamptz)(&e.CreatedAt), (*zeronull.Timestamptz)(&e.ChangedAt),
 			}, &e.Event)...)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/experiment/pgstore/internal/tables"
+	"github.com/xpd-platform/xpd/internal/eventfields"
 )
 
 // maxHistory limits the number of events that UnitHistory returns.
@@ -137,7 +138,7 @@ func scanEvent(r pgx.CollectableRow, u experiment.Unit, h *experiment.History) (
 	e := experiment.Event{Unit: u}
 	var id [16]byte
 	var received time.Time
-	err := r.Scan(tables.AppendPlainTargets([]any{
+	err := r.Scan(eventfields.AppendPlainTargets([]any{
 		&id, &e.Type, &e.OccurredAt, &e.Sender, &received, (*zeronull.Timestamptz)(&e.CreatedAt), (*zeronull.Timestamptz)(&e.ChangedAt),
 	}, &e)...)
 	e.ID, e.OccurredAt, e.CreatedAt, e.ChangedAt = id, e.OccurredAt.UTC(), e.CreatedAt.UTC(), e.ChangedAt.UTC()

@@ -84,3 +84,24 @@ func Join(fields []Field, describe func(Field) string) string {
 func ListSQL(fields []Field, prefix string) string {
 	return Join(fields, func(f Field) string { return prefix + f.Name })
 }
+
+// AppendPlainTargets appends the targets that scan the columns of the plain fields into an event.
+func AppendPlainTargets(targets []any, e *experiment.Event) []any {
+	for _, f := range plain {
+		target := f.In(e)
+		if text, isText := target.(*string); isText {
+			target = nullableText{text}
+		}
+		targets = append(targets, target)
+	}
+	return targets
+}
+
+// nullableText scans NULL as the empty string.
+type nullableText struct{ text *string }
+
+// Scan implements sql.Scanner.
+func (t nullableText) Scan(value any) error {
+	*t.text, _ = value.(string)
+	return nil
+}

@@ -4,8 +4,6 @@ import (
 	"encoding/json"
 	"fmt"
 
-	"github.com/jackc/pgx/v5/pgtype/zeronull"
-
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/internal/eventfields"
 )
@@ -64,18 +62,6 @@ func plainValuesSQL() string {
 
 // PlainColumnsSQL lists the plain fields, each after a prefix such as "e.".
 func PlainColumnsSQL(prefix string) string { return eventfields.ListSQL(eventfields.Plain(), prefix) }
-
-// AppendPlainTargets appends the targets that scan the columns of PlainColumnsSQL into an event.
-func AppendPlainTargets(targets []any, e *experiment.Event) []any {
-	for _, f := range eventfields.Plain() {
-		target := f.In(e)
-		if text, isText := target.(*string); isText {
-			target = (*zeronull.Text)(text)
-		}
-		targets = append(targets, target)
-	}
-	return targets
-}
 
 // EncodeProperties returns the properties as JSON, or "" if there are none.
 func EncodeProperties(properties map[string]experiment.Value) string {
