@@ -79,6 +79,7 @@ func (d *reconciler) follow(r, up pgcluster.Report) {
 		d.order(pgcluster.Order{
 			Node: r.Node, Kind: pgcluster.OrderFollow, Upstream: up.Node, Lineage: up.Lineage, Reclone: reclone,
 			Clone: recloneRequest.ID, Discard: recloneRequest.Discard, Void: recloneRequest.Cancelled, Sync: next, Superseded: old,
+			Forks: d.s.listForksFor(r),
 		})
 	}
 }

@@ -177,6 +177,9 @@ func (d *decision) learnFromPeer(peer SiteReport) {
 		site.Peer.Members, site.Copied = peer.Members, peer.stamp()
 		d.s.Settings.Version = d.highestConfigVersion() + 1
 	}
+	if site.Role == SiteStandby {
+		d.addForks(peer.Forks...)
+	}
 	switch {
 	case site.Role == SiteActive:
 		if site.Unfenced && peer.Role == SiteStandby && !peer.RunsPrimary {
@@ -199,7 +202,7 @@ func (d *decision) becomeStandbySite(term uint64) {
 	d.s.Site = &Site{Name: old.Name, Role: SiteStandby, Term: term, LossBefore: old.LossBefore, Peer: old.Peer, Copied: old.Copied}
 	d.beginStandbyEpoch()
 	d.s.Site.Since = d.s.Primary.Epoch
-	d.s.Op, d.s.Trial, d.s.LogicalSlots = nil, nil, nil
+	d.s.Op, d.s.Trial, d.s.LogicalSlots, d.s.Forks = nil, nil, nil, d.s.listOpenedForks()
 	d.s.Sync, d.s.Floor, d.s.Backups = Sync{Seq: d.s.Sync.Seq + 1}, pgcluster.Position{}, sharedBackups(d.s)
 }
 

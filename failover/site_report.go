@@ -26,6 +26,8 @@ type SiteReport struct {
 	Handover   *pgcluster.Position `json:"handover,omitempty"` // The end of the WAL of a site that has given up the active role.
 	Shared     *SharedConfig       `json:"shared,omitempty"`   // Omitted if the caller already has the state with this index.
 
+	Forks []pgcluster.Fork `json:"forks,omitempty"` // The promotions that may have lost acknowledged commits.
+
 	RunsPrimary bool       `json:"runs_primary,omitempty"` // True if a primary of this site may still acknowledge commits.
 	Nodes       []SiteNode `json:"nodes,omitempty"`        // The reachable nodes that have the cluster's current WAL.
 	Copies      int        `json:"copies"`                 // The number of nodes that must store a commit while this site is active.
@@ -54,7 +56,7 @@ type SiteNode struct {
 func ReportSite(s State, index uint64, v View, p Policy, hasLease bool) SiteReport {
 	d := newAssessment(s, v, p)
 	out := d.describeOwnSite()
-	out.Index, out.Shared = index, new(sharedConfigOf(s))
+	out.Index, out.Shared, out.Forks = index, new(sharedConfigOf(s)), s.listOpenedForks()
 	if !hasLease && !s.IsStandbySite() { // This node may not know that its site has a new primary.
 		out.Source.Open = false
 	}

@@ -41,6 +41,9 @@ type State struct {
 
 	LogicalSlots *LogicalSlots `json:"logical_slots,omitempty"` // An immutable value. A leader from an older release drops it.
 
+	// Forks lists the promotions that may have lost acknowledged commits. A leader from an older release drops the list.
+	Forks []pgcluster.Fork `json:"forks,omitempty"`
+
 	Backups *Backups `json:"backups,omitempty"`
 	// Restored is the epoch in which a restore last replaced the data, or 0. Anything cached before that epoch is
 	// invalid.

@@ -194,6 +194,7 @@ func (d *decision) promoteTo(to pgcluster.NodeID) {
 		d.s.Floor = maxPosition(d.s.Floor, endOfCompleteRecords(r))
 	}
 	op.Base = d.baseOf(to)
+	d.recordFork(d.v.Reports[to].Report)
 	d.setSync(d.nextSync(to))
 	op.Alone = op.Sync.K == 0
 	op.enterPhase(PhasePromote, d.v)
@@ -416,6 +417,7 @@ func (d *decision) openPrimary(r pgcluster.Report) {
 	d.s.Lineage = r.Lineage
 	d.s.Floor = pgcluster.Position{Timeline: r.Lineage.Current(), LSN: r.BarrierAt}
 	d.recordEpoch(op.To)
+	d.completeForks()
 	if site := d.s.Site; site != nil {
 		site.Relay, site.MinTimeline = "", 0
 	}

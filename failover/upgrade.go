@@ -361,6 +361,7 @@ func (u upgrader) commit(made pgcluster.MadeData) {
 	}
 	up.Holders, up.Rough = append([]pgcluster.NodeID{op.To}, op.Todo...), op.Kind == KindUpgrade
 	s.SystemID, s.Lineage, s.Floor = made.SystemID, made.Lineage, made.End
+	s.Forks = nil // The new data has its own timeline numbers.
 	s.Primary = Primary{Node: op.To, Epoch: op.Epoch, Access: AccessClosed}
 	s.Epochs = append(s.Epochs, Epoch{Epoch: op.Epoch, Node: op.To, Timeline: made.End.Timeline})
 	s.Epochs = s.Epochs[max(0, len(s.Epochs)-maxEpochs):]

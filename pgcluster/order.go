@@ -69,6 +69,8 @@ type Order struct {
 
 	Superseded bool `json:"superseded,omitempty"` // follow: the node's data predates a restore, so no diverged WAL is saved
 
+	Forks []Fork `json:"forks,omitempty"` // follow: the promotions that may have lost commits, whose rows the node saves before it rejoins
+
 	Upgrade    UpgradeOrder `json:"upgrade,omitzero"`
 	Generation Generation   `json:"generation,omitzero"` // all: which major upgrade or rollback created the current data; zero if none
 	Site       SiteOrder    `json:"site,omitzero"`

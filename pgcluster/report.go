@@ -125,6 +125,9 @@ type Report struct {
 	Replayed      LSN      `json:"replayed"`          // The replay position of a standby.
 	Lineage       Lineage  `json:"lineage,omitempty"` // The timeline switches, oldest first.
 
+	Snapshot       Snapshot `json:"snapshot,omitzero"`         // The transactions that a standby has replayed.
+	RecoversWrites bool     `json:"recovers_writes,omitempty"` // True if the node's xpd saves lost writes before a rewind or a clone.
+
 	// The partial WAL record that a standby had when it last detached for a failover, if there was one.
 	Partial PartialRecord `json:"partial_record,omitzero"`
 
@@ -342,8 +345,8 @@ func (r Report) HasAmpleSpace() bool {
 	})
 }
 
-// SetAside is diverged WAL that a node keeps, although it is not part of the cluster's history. None of its commits was
-// acknowledged.
+// SetAside is diverged WAL that a node keeps, although it is not part of the cluster's history. Its commits were not
+// acknowledged, unless a forced failover or the promotion of a site has lost them.
 type SetAside struct {
 	At    time.Time `json:"at"`
 	From  Position  `json:"from"` // The position at which the WAL diverged from the cluster's history.

@@ -66,6 +66,7 @@ type cli struct {
 	Resume     failovercmd.Resume     `cmd:"" group:"Switchover and failover" help:"Resume automatic failover."`
 	Failover   failovercmd.Failover   `cmd:"" group:"Switchover and failover" help:"Force a failover that may lose acknowledged writes." detail:"Use this command only as a last resort. Run pgctl why first."`
 	Site       sitecmd.Site           `cmd:"" sites:"named" group:"Switchover and failover" help:"Manage a standby site in another data center."`
+	LostWrites monitorcmd.LostWrites  `cmd:"" sites:"both" group:"Switchover and failover" help:"Show the writes that were recovered after a forced failover or promotion."`
 
 	Backup  backupcmd.Backup   `cmd:"" sites:"both" group:"Backup and restore" help:"Configure, create, list and test backups."`
 	Restore restorecmd.Restore `cmd:"" sites:"both" group:"Backup and restore" help:"Restore data to a point in time." detail:"Restore one database or its tables with --database, restore into a local directory with --to, or replace the whole cluster's data with --cluster."`

@@ -28,7 +28,7 @@ var commandScopes = map[siteScope][]string{
 		"tune show", "tune explain: work_mem", "tune queries", "tune checks", "tune facts", "tune history",
 	},
 	scopeBothSites: {
-		"dsn", "psql", "pools list", "pools pause: shop", "pools resume", "pools reconnect",
+		"dsn", "psql", "lost-writes", "pools list", "pools pause: shop", "pools resume", "pools reconnect",
 		"backup list", "backup set", "backup create", "backup test", "backup cancel", "backup kit: kit.tar", "backup disable", "restore: --latest --database shop",
 		"settings set: work_mem=8MB", "apply: -f sites_test.go", "export", "hba list", "hba add: rule", "hba remove: rule", "tune apply", "tune confirm", "tune undo",
 	},

@@ -3,11 +3,13 @@ package pgstore
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/jackc/pgx/v5"
 
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/experiment/pgstore/internal/tables"
+	"github.com/xpd-platform/xpd/internal/lostwrites"
 )
 
 // Record stores events, which must be valid, and returns one result per event, in order. Among events with the same ID,
@@ -19,7 +21,12 @@ func (s *Store) Record(ctx context.Context, events []experiment.Event) ([]experi
 		return []experiment.EventResult{}, nil
 	}
 	results, err := s.imports.RecordWithRefunds(ctx, events, func(ctx context.Context, events []experiment.Event) ([]experiment.EventResult, error) {
-		return s.events.submit(ctx, tables.EventBatch{Events: events, ReceivedAt: s.timestamp()}, len(events))
+		batch := tables.EventBatch{Events: events, ReceivedAt: s.timestamp()}
+		if lostwrites.IsFromSQL(ctx) { // The mark applies to a whole transaction, so these events cannot join a group commit.
+			results, err := s.writeEvents(ctx, []tables.EventBatch{batch}, true)
+			return slices.Concat(results...), err
+		}
+		return s.events.submit(ctx, batch, len(events))
 	})
 	if err != nil {
 		return nil, fmt.Errorf("record events: %w", err)
@@ -37,9 +44,13 @@ SELECT id
 FROM event
 WHERE id = ANY ($1::uuid[]) AND received_at = ANY ($2::timestamptz[])`
 
-// flushEvents stores the events and their units in one transaction and one round trip. Only duplicates need a second
-// round trip.
 func (s *Store) flushEvents(ctx context.Context, batches []tables.EventBatch) ([][]experiment.EventResult, error) {
+	return s.writeEvents(ctx, batches, false)
+}
+
+// writeEvents stores the events and their units in one transaction and one round trip. Only duplicates need a second
+// round trip.
+func (s *Store) writeEvents(ctx context.Context, batches []tables.EventBatch, isFromSQL bool) ([][]experiment.EventResult, error) {
 	columns := tables.NewEvents(batches)
 	var accepted map[experiment.EventID]bool
 	tries := 0
@@ -55,6 +66,9 @@ func (s *Store) flushEvents(ctx context.Context, batches []tables.EventBatch) ([
 		}
 		var b pgx.Batch
 		b.Queue(tables.GenericPlanSQL)
+		if isFromSQL {
+			b.Queue(tables.MarkFromSQL)
+		}
 		b.Queue(tables.ShareErasuresSQL)
 		b.Queue(tables.InsertEventUnitsSQL, columns.UnitArgs()...)
 		b.Queue(tables.InsertEventsSQL, columns.Args()...).Query(accept)

@@ -177,7 +177,7 @@ func checkImport(from, imp string) string {
 
 // dependencyRank returns the index in dependencyOrder of a package's top-level directory, or -1 if it is not listed.
 func dependencyRank(dir string) int {
-	if dir == "internal/eventfields" { // This package belongs to experiment, but later directories import it too.
+	if dir == "internal/eventfields" || dir == "internal/lostwrites/late" { // These packages belong to experiment, but later directories import them too.
 		dir = "experiment"
 	}
 	return slices.Index(dependencyOrder, topLevelDir(dir))

@@ -67,6 +67,11 @@ func RecordExclusions(ctx context.Context, tx pgx.Tx) error {
 	return record(ctx, tx, Exclusions, `SELECT '', '-infinity' WHERE EXISTS (`+loggedSQL+` = 'o')`)
 }
 
+// RecordRecovery records that lost writes were recovered. Like an exclusion, such a write can change any result.
+func RecordRecovery(ctx context.Context, tx pgx.Tx) error {
+	return record(ctx, tx, Exclusions, `SELECT '', '-infinity'`)
+}
+
 // QueueErasure queues the statement that records the erasure of a user's IDs. It must precede the deletion of the user's attributes.
 func QueueErasure(b *pgx.Batch, ids [][16]byte) {
 	b.Queue(recordSQL(`

@@ -131,6 +131,11 @@ func (j *joiner) discardData(ctx context.Context, o pgcluster.Order) error {
 	if err := j.server.stop(ctx, fastStopTimeout); err != nil {
 		return err
 	}
+	if err := j.saveLostWrites(ctx, o); ctx.Err() != nil {
+		return ctx.Err()
+	} else if err != nil {
+		j.log.ErrorContext(ctx, "discarding the data directory as requested, although its lost writes are not saved", "error", err)
+	}
 	j.publisher.setStep("deleting the existing data directory")
 	if err := j.postmaster.KillOrphans(ctx); err != nil {
 		return err

@@ -70,7 +70,7 @@ func (p *components) assemble(o Options) *Agent {
 		publisher: p.publisher, members: p.members, dialer: p.dialer, work: p.work, userSettings: p.userSettings, conf: p.conf,
 		postmaster: p.postmaster, tools: p.tools, storage: p.storage, archive: p.archive, slotManager: p.slotManager,
 		observer: p.observer, server: p.server, log: o.Logger, binarySearch: o.binarySearch, otherVersion: make(chan *VersionError, 1),
-		backups: o.Backups,
+		backups: o.Backups, lostWrites: o.LostWrites,
 	}
 	p.joiner.precloner = p.makePrecloner(o)
 	p.adopter = &adopter{

@@ -37,6 +37,7 @@
 //	           and ca.crt and node.pem, which are copied from [Options].TLS;
 //	           outside PGDATA, so that pg_rewind and pg_basebackup leave them alone
 //	run/       the local socket; any user who can enter this directory is trusted
+//	old/       the socket of the isolated server from which lost writes are saved
 //	log/       postgres.log
 //	diverged/  diverged WAL from the last five rewinds
 //

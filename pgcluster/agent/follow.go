@@ -49,8 +49,9 @@ type joiner struct {
 	binarySearch installed.Criteria // the criteria for finding PostgreSQL's binaries
 	otherVersion chan *VersionError // tells Run that the cluster needs another PostgreSQL version
 
-	backups   Backups
-	precloner *precloner
+	backups    Backups
+	lostWrites LostWrites
+	precloner  *precloner
 
 	// The following fields are used only by the reconcile loop.
 	copyBackoff copyBackoff // delays the retry of a failed clone or rewind
@@ -180,6 +181,9 @@ func (j *joiner) rewindOrClone(ctx context.Context, o pgcluster.Order, method wa
 	}
 	if err := j.slotManager.forgetCopies(); err != nil {
 		return err
+	}
+	if err := j.saveLostWrites(ctx, o); err != nil {
+		return j.copyFailed(ctx, o, err)
 	}
 	if method == wal.Rewind {
 		return j.rewind(ctx, o)

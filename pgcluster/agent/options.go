@@ -75,6 +75,8 @@ type Options struct {
 	Backups Backups // nil disables backups
 	Peer    Peer    // nil disables major upgrades
 
+	LostWrites LostWrites // nil disables the recovery of lost writes
+
 	// Standbys returns the recent reports of the other nodes, and whether commits may continue without standbys. A primary
 	// restricts writes before its own disk or the disks of the standbys that it needs are full. Nil disables that restriction.
 	Standbys func() (reports []pgcluster.Report, optional bool)
@@ -229,6 +231,9 @@ func resolvePath(dir string) (string, error) {
 }
 
 func (p paths) standbySignal() string { return filepath.Join(p.data, "standby.signal") }
+
+// isolatedSockets returns the directory for the socket of the server that reads lost writes.
+func (p paths) isolatedSockets() string { return filepath.Join(p.pg, "old") }
 
 // trialDir returns the directory for a test start without data, which identifies a setting that prevents the server from starting.
 func (p paths) trialDir() string  { return filepath.Join(p.pg, "try") } // as short as "run", because it holds a socket

@@ -33,6 +33,8 @@ type observation struct {
 	syncNames string // synchronous_standby_names on a primary, also called the rule
 	delaying  bool   // a configured replay delay is holding back replay
 
+	snapshot pgcluster.Snapshot // of a standby
+
 	written, flushed pgcluster.LSN // the walreceiver's positions
 	lastCommit       *time.Time    // the time of the last replayed commit, or nil
 }
@@ -158,7 +160,7 @@ func (ob *observer) publishObservation(o observation, generation uint64) {
 		r.Process = pgcluster.ProcessRunning
 		r.Role = o.role
 		r.Position, r.PositionKnown = o.position, o.known
-		r.Replayed, r.Delaying = o.replayed, o.delaying
+		r.Replayed, r.Delaying, r.Snapshot = o.replayed, o.delaying, o.snapshot
 		r.Lineage = o.lineage
 		r.Receiver.Streaming, r.Receiver.HeardAgo = o.receiver.Streaming, o.receiver.HeardAgo
 		r.Senders = o.senders
@@ -182,7 +184,7 @@ func (ob *observer) publishObservation(o observation, generation uint64) {
 
 // observeSQL returns, in this order: whether the server is in recovery; a primary's flush LSN and hexadecimal timeline; a
 // standby's receive and replay LSNs; synchronous_standby_names; whether a walreceiver streams; the seconds since its last
-// message; its written LSN; the time of the last replayed commit;
+// message; its written LSN; the time of the last replayed commit; the bounds of the statement's snapshot;
 // and whether a replay delay is holding back replay. The last column is checked only if $1 is true.
 const observeSQL = `
 SELECT pg_is_in_recovery(),
@@ -196,6 +198,7 @@ SELECT pg_is_in_recovery(),
                  FROM pg_stat_wal_receiver), 0)::float8,
        coalesce((SELECT written_lsn::text FROM pg_stat_wal_receiver), '0/0'),
        pg_last_xact_replay_timestamp(),
+       pg_snapshot_xmin(pg_current_snapshot())::text::int8, pg_snapshot_xmax(pg_current_snapshot())::text::int8,
        CASE WHEN $1 THEN EXISTS (SELECT FROM pg_stat_activity WHERE wait_event = 'RecoveryApplyDelay') ELSE false END`
 
 // observe queries the server for all fields of an observation.
@@ -218,7 +221,7 @@ func (ob *observer) observe(ctx context.Context, conn *pgx.Conn) (observation, e
 	self, _ := ob.members.member(ob.members.self)
 	b.Queue(observeSQL, self.Delay > 0).QueryRow(func(row pgx.Row) error {
 		return row.Scan(&recovering, &flushed, &timeline, &received, &replay,
-			&o.syncNames, &o.receiver.Streaming, &secondsSinceMessage, &written, &o.lastCommit, &o.delaying)
+			&o.syncNames, &o.receiver.Streaming, &secondsSinceMessage, &written, &o.lastCommit, &o.snapshot.Oldest, &o.snapshot.Next, &o.delaying)
 	})
 	err := conn.SendBatch(ctx, &b).Close()
 	if err != nil {
@@ -233,7 +236,7 @@ func (ob *observer) observe(ctx context.Context, conn *pgx.Conn) (observation, e
 			err = ob.locateStandby(&o, received, replay)
 		}
 	} else {
-		o.role = pgcluster.RolePrimary
+		o.role, o.snapshot = pgcluster.RolePrimary, pgcluster.Snapshot{}
 		err = locatePrimary(&o, flushed, timeline)
 	}
 	if err != nil {

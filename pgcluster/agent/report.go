@@ -145,7 +145,7 @@ func (p *publisher) publishLocked(change func(*pgcluster.Report)) {
 // withoutVolatile returns r without the fields that change constantly, such as positions, lags and ages.
 func withoutVolatile(r pgcluster.Report) pgcluster.Report {
 	r.Position.LSN = 0
-	r.Replayed = 0
+	r.Replayed, r.Snapshot = 0, pgcluster.Snapshot{}
 	r.Receiver.HeardAgo = 0
 	r.Site.LastCommit, r.Site.Sender = time.Time{}, nil
 	r.Disks, r.Slots, r.Archive, r.Locks, r.DataBytes = scarceDisks(r.Disks), nil, nil, nil, 0

@@ -84,12 +84,12 @@ func TestPromotion_withSplitBrain(t *testing.T) { //nolint:paralleltest // see a
 	b.expectQuery(oldPrimary, stored, "1")
 
 	b.restoreLinks()
-	b.awaitQuery(slices.Concat(b.nodesOf(east), b.nodesOf(west)), stored, "0")
+	b.awaitQuery(slices.Concat(b.nodesOf(east), b.nodesOf(west)), "SELECT count(finished_at) FROM recovery", "3")
 	b.awaitHealthy()
 	if saved, _ := filepath.Glob(filepath.Join(b.Dir(), string(oldPrimary), "pg", "diverged", "*", "0*")); len(saved) == 0 {
 		t.Error("the old primary did not keep its unreplicated WAL")
 	}
-	b.await("n1 forgets the lost assignment, and stores it again", func() bool { return b.assign("n1", "lost") == nil && b.query(primary, stored) == "1" })
+	b.expectQuery(primary, stored, "1")
 	b.pgctl(west, "backup test")
 	b.pgctl(west, "site switchover --yes")
 	b.awaitHealthy()

@@ -108,3 +108,13 @@ func findDivergence(upstream, local pgcluster.Lineage) (pgcluster.Position, bool
 		return pgcluster.Position{Timeline: upstream.Current()}, false
 	}
 }
+
+// FindFork returns the position at which a node's history leaves the upstream's history. Equal lineages diverge only if
+// mayCollide is true, which means that two promotions at one position may have chosen the same timeline number.
+func FindFork(upstream, local pgcluster.Lineage, mayCollide bool) (fork pgcluster.Position, diverges bool) {
+	if fork, diverges = findDivergence(upstream, local); !diverges && mayCollide && len(local) > 0 {
+		last := local[len(local)-1]
+		return pgcluster.Position{Timeline: last.Parent, LSN: last.At}, true
+	}
+	return fork, diverges
+}

@@ -20,6 +20,7 @@ import (
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/cmd/xpd/internal/drain"
 	"github.com/xpd-platform/xpd/cmd/xpd/internal/endpoints"
+	"github.com/xpd-platform/xpd/cmd/xpd/internal/writerecovery"
 	"github.com/xpd-platform/xpd/console/session"
 	"github.com/xpd-platform/xpd/experiment/pgstore"
 	"github.com/xpd-platform/xpd/failover"
@@ -32,6 +33,7 @@ import (
 	"github.com/xpd-platform/xpd/feed/loader"
 	"github.com/xpd-platform/xpd/internal/erasure"
 	"github.com/xpd-platform/xpd/internal/finding"
+	"github.com/xpd-platform/xpd/internal/lostwrites"
 	"github.com/xpd-platform/xpd/internal/panics"
 	"github.com/xpd-platform/xpd/internal/poll"
 	"github.com/xpd-platform/xpd/internal/route"
@@ -72,7 +74,8 @@ type daemon struct {
 	pgMetrics    postgresMetrics
 	sinks        *outbox.Runner
 	feeds        *loader.Runner
-	drainer      *drain.Drainer // stores the rows of xpd.track
+	drainer      *drain.Drainer       // stores the rows of xpd.track
+	lostWrites   *writerecovery.Spool // has the writes that this node has saved from a lost history
 	models       *modelstore.Server
 	tasks        *task.Runner
 	throttle     *throttle.Throttle // paces the background jobs
@@ -96,6 +99,7 @@ func Run(ctx context.Context, o Options) error {
 	if err := d.openNodeDir(); err != nil {
 		return err
 	}
+	d.lostWrites = writerecovery.NewSpool(d.Dir, d.Node, d.Logger)
 	d.limitHeap()
 	d.warnAboutMemory(ctx)
 	if err := d.initProtection(ctx); err != nil {
@@ -183,7 +187,7 @@ func (d *daemon) initAgent() error {
 		AdoptFrom: d.adoptionSource(), AdoptPassword: d.readAdoptionPassword,
 		ForbidPrograms: d.ForbidPrograms, BeginForbidding: d.BeginForbidding,
 		Settings: d.PGSettings, Initial: d.initialSettings, Retune: d.Container,
-		DataDir: d.PGData, Adopt: d.Adopt, StopOnExit: d.StopPostgres, Backups: &d.backups,
+		DataDir: d.PGData, Adopt: d.Adopt, StopOnExit: d.StopPostgres, Backups: &d.backups, LostWrites: d.lostWrites,
 		Peer: func(ctx context.Context, node pgcluster.NodeID, stream string, in io.Reader, out io.Writer) error {
 			return d.nodes.UpgradePeer(ctx, node, stream, in, out)
 		},
@@ -249,7 +253,11 @@ func (d *daemon) runStore(ctx context.Context) error {
 		return err
 	}
 	close(d.database.prepared)
-	return runStages(ctx, []stage{{"service", d.service.Run}, {"erasures", d.erasures.Run}})
+	return runStages(ctx, []stage{{"service", d.service.Run}, {"erasures", d.erasures.Run}, {"lost writes", d.uploadLostWrites}})
+}
+
+func (d *daemon) uploadLostWrites(ctx context.Context) error {
+	return d.lostWrites.Run(ctx, d.database, func() uint64 { return d.membership.state.Load().Restored })
 }
 
 // checkReady returns the reason why this node cannot serve requests, or nil.
@@ -305,6 +313,7 @@ func (d *daemon) handler() http.Handler {
 			modelRoutes(d),
 			feedapi.Table(feedStore(d), d.guard, d.Logger),
 			tracking.Table(d.trackingPrimary(), d.guard, d.Logger),
+			lostwrites.Table(d.database, d.guard, d.Logger),
 			tuningapi.Table(tuningapi.Options{
 				Facts: d.readFacts, Statistics: d.readStatistics, Queries: d.analyzeQueries, Activity: newActivitySampler(d), Guard: d.guard, Logger: d.Logger,
 			}),

@@ -36,14 +36,14 @@ func (a reportingAgent) Changed(ctx context.Context, after uint64) pgcluster.Rep
 	// These flags announce the features of this release: arbitrary member names (AnyName), tokens in the cluster state (Roster),
 	// trials of PostgreSQL settings (Tries), and major upgrades.
 	r.AnyName, r.Roster, r.Tries, r.Upgrades = true, true, true, true
-	r.Releases, r.StoresResults = true, true
+	r.Releases, r.StoresResults, r.RecoversWrites = true, true, true
 	d.describeSite(&r.Site)
 	latencies := d.requestStats.lastSecond(time.Now())
 	r.Latencies, r.Jobs = latencies.Trim(), d.throttle.Status().Jobs
 	r.Backups, r.LatestErasure = d.backups.status(), d.erasures.Latest()
 	finding.AddToReport(&r, slices.Concat(
 		d.dispatcher.Findings(), d.tasks.Findings(), d.panics.Findings(), d.erasures.Findings(), d.warnAboutWrites(), d.warnAboutAddresses(),
-		d.sites.link.Findings()))
+		d.sites.link.Findings(), d.lostWrites.Findings()))
 	// Release 0.3 ignores findings (diagnosed problems), and reads only these lists of failing notification
 	// receivers (Untold), sinks and feeds.
 	r.Untold, r.Sinks, r.Feeds = d.dispatcher.Failing(), d.sinks.Troubles(), d.feeds.Troubles()

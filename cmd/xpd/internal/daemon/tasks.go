@@ -7,7 +7,9 @@ import (
 
 	"github.com/xpd-platform/xpd/cmd/xpd/internal/exportcheck"
 	"github.com/xpd-platform/xpd/cmd/xpd/internal/flagalerts"
+	"github.com/xpd-platform/xpd/cmd/xpd/internal/writerecovery"
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/experiment/pgstore"
 	"github.com/xpd-platform/xpd/internal/task"
 	"github.com/xpd-platform/xpd/recommend/modelstore"
 	"github.com/xpd-platform/xpd/report"
@@ -42,6 +44,7 @@ func (d *daemon) newTaskRunner() *task.Runner {
 		d.feeds.Task(),
 		d.drainer.Task(),
 		exportcheck.NewTask(d.database),
+		writerecovery.NewTask(d.database, pgstore.NewLateWriter(store), d.Logger),
 	)
 	return task.NewRunner(task.Options{
 		IsPrimary: d.isPrimary, IsExpected: d.isExpectedTaskError, Logger: d.Logger, Registry: d.Registry, Panics: d.panics,

@@ -13,6 +13,7 @@ import (
 
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/experiment/httpapi"
+	"github.com/xpd-platform/xpd/internal/lostwrites"
 	"github.com/xpd-platform/xpd/internal/panics"
 	"github.com/xpd-platform/xpd/internal/problem"
 )
@@ -54,7 +55,7 @@ func (w *worker) storeRows(ctx context.Context, batch []row) error {
 			r.reject(errors.New("kind: must be event, order or exposure"))
 		}
 	}
-	_, eventsErr := w.drainer.Store.Record(ctx, events)
+	_, eventsErr := w.drainer.Store.Record(lostwrites.WithSQLOrigin(ctx), events)
 	reusedIDs, ordersErr := w.drainer.Store.RecordOrderVersions(ctx, orders)
 	if err := errors.Join(eventsErr, ordersErr, g.Wait()); err != nil {
 		return err

@@ -116,7 +116,7 @@ func TestEventFields_takeEveryPath(t *testing.T) {
 // expectColumns compares the list of fields with the table event and its view.
 func (f *fixture) expectColumns() {
 	f.t.Helper()
-	var want []string
+	want := []string{"is_from_sql"} // Only the recovery of lost writes reads this column.
 	for _, field := range eventfields.All() {
 		want = append(want, field.Name)
 	}

@@ -44,6 +44,11 @@ func (f Feeds) StoreFileEvents(ctx context.Context, file EventFile, events []exp
 	f.imp.names.MarkEvents(events)
 	rows, _ := sortEvents(events)
 	return f.transact(ctx, around, outdatingResults(events, func(ctx context.Context, tx pgx.Tx) (experiment.ImportResult, error) {
+		if file.IsQuery {
+			if _, err := tx.Exec(ctx, tables.MarkFromSQL); err != nil {
+				return experiment.ImportResult{}, err
+			}
+		}
 		return eventBatch{file: file, guess: new(allNewGuess), events: events, rows: rows}.store(ctx, tx, f.imp.now())
 	}))
 }

@@ -94,6 +94,9 @@ WHERE old.id = e.id AND old.sender = e.sender AND old.unit_key = e.unit_key AND 
 	AND e.created_at < coalesce(old.created_at, old.received_at)`
 )
 
+// MarkFromSQL marks the events that its transaction inserts as derived from an application's transactions.
+const MarkFromSQL = `SELECT set_config('xpd.from_sql', 'on', true)`
+
 // SenderOf returns the sender of e. An event without a sender counts as sent by a server.
 func SenderOf(e *experiment.Event) experiment.Sender {
 	return cmp.Or(e.Sender, experiment.SenderServer)

@@ -1,0 +1,131 @@
+package writerecovery
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgtype/zeronull"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/dblock"
+	"github.com/xpd-platform/xpd/internal/eventfields"
+	"github.com/xpd-platform/xpd/internal/lostwrites/late"
+)
+
+// parallelMerges is the number of merges that are stored concurrently, and so can share a commit.
+const parallelMerges = 50
+
+const unitColumnsSQL = `l.data #>> '{unit,type}', l.data #>> '{unit,id}'`
+
+func (b batch) storeMerges(ctx context.Context) error {
+	merges, err := readPending(ctx, b, unitColumnsSQL+`, l.data #>> '{to,type}', l.data #>> '{to,id}'`, func(row pgx.CollectableRow) (m [2]experiment.Unit, err error) {
+		err = row.Scan(&m[0].Type, &m[0].ID, &m[1].Type, &m[1].ID)
+		return m, err
+	})
+	var g errgroup.Group
+	g.SetLimit(parallelMerges)
+	for _, m := range merges {
+		g.Go(func() error {
+			err := b.writer.AliasAt(ctx, m[0], m[1], time.Time{})
+			if errors.Is(err, experiment.ErrOtherPerson) || errors.Is(err, experiment.ErrTooManyIDs) {
+				return nil // checkMergeSQL finds the conflict.
+			}
+			return err
+		})
+	}
+	return errors.Join(err, g.Wait())
+}
+
+// lostAssignment is an assignment that must be stored.
+type lostAssignment struct {
+	unit     experiment.Unit
+	at       time.Time
+	given    experiment.Given
+	isImport bool // An import has stored the row, and can store it again.
+}
+
+const assignmentColumnsSQL = unitColumnsSQL + `, l.at, x.key, r.no, l.data ->> 'treatment', (l.data ->> 'version')::int8, l.data -> 'attributes',
+	(l.data ->> 'is_imported')::bool AND x.run_id = r.id AND x.state <> 'archived'`
+
+func scanAssignment(row pgx.CollectableRow) (a lostAssignment, err error) {
+	g := &a.given
+	err = row.Scan(&a.unit.Type, &a.unit.ID, &a.at, &g.Experiment, &g.Run, &g.Treatment, &g.Version, &g.Attributes, &a.isImport)
+	return a, err
+}
+
+func (b batch) storeAssignments(ctx context.Context) error {
+	rows, err := readPending(ctx, b, assignmentColumnsSQL, scanAssignment)
+	if err != nil {
+		return err
+	}
+	var decisions []experiment.Decided
+	imports := map[string][]experiment.ImportedAssignment{}
+	for _, a := range rows {
+		if key := a.given.Experiment; a.isImport {
+			imports[key] = append(imports[key], experiment.ImportedAssignment{Unit: a.unit, Treatment: a.given.Treatment, At: a.at})
+		} else {
+			decisions = append(decisions, experiment.Decided{Unit: a.unit, At: a.at, Treatments: []experiment.Given{a.given}})
+		}
+	}
+	for key, rows := range imports {
+		if _, err := b.writer.ImportAssignments(ctx, experiment.AssignmentImport{Experiment: key, UnitType: rows[0].Unit.Type, Rows: rows}); err != nil {
+			return err
+		}
+	}
+	return b.writer.WriteAssignments(ctx, decisions)
+}
+
+// storeConflicts excludes the units from reports that the lost history had excluded, such as testers.
+func (b batch) storeConflicts(ctx context.Context) error {
+	return b.write(ctx, func(ctx context.Context, tx pgx.Tx) error {
+		if _, err := tx.Exec(ctx, `SELECT pg_advisory_xact_lock_shared(`+dblock.Erasures+`)`); err != nil {
+			return err
+		}
+		_, err := tx.Exec(ctx, `
+INSERT INTO assignment_conflict (run_id, unit_key, overridden, imported_at)
+SELECT r.id, l.unit_key, (l.data ->> 'overridden')::bool, (l.data ->> 'imported_at')::timestamptz
+FROM lost_write l`+joinStoredRunSQL+` WHERE `+isPendingSQL+` AND l.unit_key IS NOT NULL ORDER BY 1, 2 ON CONFLICT DO NOTHING`, b.args()...)
+		return err
+	})
+}
+
+func (b batch) storeExposures(ctx context.Context) error {
+	exposures, err := readPending(ctx, b, unitColumnsSQL+`, coalesce(a.unit_key, l.unit_key), r.id, l.at`, func(row pgx.CollectableRow) (x late.Exposure, err error) {
+		err = row.Scan(&x.Unit.Type, &x.Unit.ID, (*[16]byte)(&x.AssignmentKey), &x.RunID, &x.At)
+		return x, err
+	})
+	if err != nil || len(exposures) == 0 {
+		return err
+	}
+	return b.writer.WriteExposures(ctx, exposures)
+}
+
+// voidEventsSQL voids the stored events that the lost history had voided.
+const voidEventsSQL = `
+UPDATE event e SET type = l.data ->> 'type' FROM lost_write l
+WHERE ` + isPendingSQL + ` AND l.data ->> 'type' LIKE '(%' AND e.id = (l.data ->> 'id')::uuid AND l.data ->> 'type' = '(' || e.type || ')'`
+
+func (b batch) storeEvents(ctx context.Context) error {
+	err := b.write(ctx, func(ctx context.Context, tx pgx.Tx) error {
+		_, err := tx.Exec(ctx, voidEventsSQL, b.args()...)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	columns := unitColumnsSQL + `, e.id, e.type, e.occurred_at, e.received_at, coalesce(e.sender, 0), e.created_at, ` + eventfields.ListSQL(eventfields.Plain(), "e.")
+	events, err := readPending(ctx, b, columns, scanEvent)
+	if err != nil || len(events) == 0 {
+		return err
+	}
+	return b.writer.WriteEvents(ctx, events)
+}
+
+func scanEvent(row pgx.CollectableRow) (e late.Event, err error) {
+	targets := []any{&e.Unit.Type, &e.Unit.ID, (*[16]byte)(&e.ID), &e.Type, &e.OccurredAt, &e.ReceivedAt, &e.Sender, (*zeronull.Timestamptz)(&e.CreatedAt)}
+	err = row.Scan(eventfields.AppendPlainTargets(targets, &e.Event)...)
+	return e, err
+}

@@ -1,0 +1,33 @@
+// Package late declares how the recovery of lost writes passes rows to the experiment store.
+package late
+
+import (
+	"context"
+	"time"
+
+	"github.com/xpd-platform/xpd/experiment"
+)
+
+// Writer stores rows by the rules for data that arrives late. Every method is idempotent, and discards the rows from before an erasure.
+type Writer interface { //nolint:iface // The store and the recovery share this interface.
+	AliasAt(ctx context.Context, from, to experiment.Unit, at time.Time) error
+	ImportAssignments(ctx context.Context, in experiment.AssignmentImport) (experiment.ImportResult, error)
+	WriteAssignments(ctx context.Context, decisions []experiment.Decided) error
+	WriteExposures(ctx context.Context, exposures []Exposure) error
+	WriteEvents(ctx context.Context, events []Event) error
+}
+
+// Exposure is an exposure in a known run.
+type Exposure struct {
+	Unit          experiment.Unit
+	AssignmentKey experiment.UnitKey // the unit, or the merged ID that has the unit's assignment
+	RunID         int32
+	At            time.Time
+}
+
+// Event is an event with its original arrival time.
+type Event struct {
+	experiment.Event
+
+	ReceivedAt time.Time
+}
