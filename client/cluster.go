@@ -72,8 +72,13 @@ func (c *Client) ClusterHistory(ctx context.Context, limit int) ([]failover.Even
 // Like every change to the cluster, a switchover is not idempotent. The client retries only if the request certainly
 // had no effect, and returns failover.ErrUncertain if the outcome is unknown. A refusal is a *Problem.
 func (c *Client) Switchover(ctx context.Context, to pgcluster.NodeID, reason string) (failover.Operation, error) {
+	return c.StartSwitchover(ctx, wire.SwitchoverRequest{To: to, Reason: reason})
+}
+
+// StartSwitchover is like Switchover, but accepts all options of the request.
+func (c *Client) StartSwitchover(ctx context.Context, in wire.SwitchoverRequest) (failover.Operation, error) {
 	var out wire.OperationAnswer
-	err := c.sendChange(ctx, "switchover", http.MethodPost, "/v1/cluster/switchover", wire.SwitchoverRequest{To: to, Reason: reason}, &out)
+	err := c.sendChange(ctx, "switchover", http.MethodPost, "/v1/cluster/switchover", in, &out)
 	return valueOrZero(out.Operation), err
 }
 

@@ -16,7 +16,15 @@ type ClusterPlan = wire.ClusterPlan
 // ClusterPlan returns a dry run of a failover or a switchover from the first node that responds. If to is not empty, it
 // names the node to promote. ClusterPlan changes nothing.
 func (c *Client) ClusterPlan(ctx context.Context, kind failover.Kind, to pgcluster.NodeID) (ClusterPlan, error) {
-	q := url.Values{"kind": {string(kind)}}
+	return c.fetchClusterPlan(ctx, url.Values{"kind": {string(kind)}}, to)
+}
+
+// PlanForcedSwitchover is the dry run of StartSwitchover with the option Force.
+func (c *Client) PlanForcedSwitchover(ctx context.Context, to pgcluster.NodeID) (ClusterPlan, error) {
+	return c.fetchClusterPlan(ctx, url.Values{"kind": {string(failover.KindSwitchover)}, "force": {"true"}}, to)
+}
+
+func (c *Client) fetchClusterPlan(ctx context.Context, q url.Values, to pgcluster.NodeID) (ClusterPlan, error) {
 	if to != "" {
 		q.Set("to", string(to))
 	}

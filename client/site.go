@@ -30,7 +30,17 @@ func (c *Client) PlanSiteSwitchover(ctx context.Context) (failover.SitePlan, err
 
 // SwitchSite starts to swap the roles of the two sites. The client must address the active site.
 func (c *Client) SwitchSite(ctx context.Context, reason string) (wire.SiteAnswer, error) {
-	return c.changeSite(ctx, "site switchover", http.MethodPost, sitePath+"/switchover", wire.ReasonRequest{Reason: reason})
+	return c.StartSiteSwitchover(ctx, wire.SwitchSiteRequest{Reason: reason})
+}
+
+// StartSiteSwitchover is like SwitchSite, but accepts all options of the request.
+func (c *Client) StartSiteSwitchover(ctx context.Context, in wire.SwitchSiteRequest) (wire.SiteAnswer, error) {
+	return c.changeSite(ctx, "site switchover", http.MethodPost, sitePath+"/switchover", in)
+}
+
+// PlanForcedSiteSwitchover is the dry run of StartSiteSwitchover with the option Force.
+func (c *Client) PlanForcedSiteSwitchover(ctx context.Context) (failover.SitePlan, error) {
+	return fetch[failover.SitePlan](ctx, c, call{method: http.MethodGet, path: sitePath + "/switchover?force=true"})
 }
 
 // PlanSitePromotion is the dry run of PromoteSite.

@@ -305,9 +305,13 @@ func (d *assessment) outcomeOfLosing(id pgcluster.NodeID) explain.Outcome {
 		return explain.AwaitPrimary{} // No reachable standby may be promoted.
 	}
 	out := explain.TakeOver{Lonely: len(alive) == 1 && d.s.Settings.Mode != ModeAvailable}
-	out.Candidates = slices.DeleteFunc(slices.Clone(candidates), func(id pgcluster.NodeID) bool { return len(d.readinessProblems(id)) > 0 })
+	problems := func(id pgcluster.NodeID) []string { // Full disks and backups have their own findings, and often concern all nodes.
+		found := d.findFlaws(id)
+		return slices.Concat(found.describe(flawFatal, flawFatal), found.describe(flawDependency, flawDependency))
+	}
+	out.Candidates = slices.DeleteFunc(slices.Clone(candidates), func(id pgcluster.NodeID) bool { return len(problems(id)) > 0 })
 	if len(out.Candidates) == 0 {
-		out.Candidates, out.Unready = candidates, d.readinessProblems(candidates[0])
+		out.Candidates, out.Unready = candidates, problems(candidates[0])
 	}
 	return out
 }

@@ -16,6 +16,9 @@ func backupFacts(s State, v View, p Policy) *explain.Backups {
 		return nil
 	}
 	out := &explain.Backups{Plan: *x.b.Plan, Since: x.b.Since, Kit: x.b.Kit}
+	if halt := x.b.Halted; halt != nil && (s.Op == nil || s.Op.Kind != KindRestart) { // A restart is how archiving begins.
+		out.Halted, out.Overridden = halt.Since, halt.Overridden
+	}
 	if primary, ok := v.report(s.Primary.Node, p); ok {
 		out.NoRoom = true
 		for _, m := range s.dataMembers() {
@@ -63,13 +66,28 @@ func DescribeBackups(s State, v View) BackupStatus {
 	return out
 }
 
+// IsArchiving reports whether the cluster's new WAL reaches a repository of the backup plan, as far as this site knows.
+// Repositories are numbered from 1.
+func IsArchiving(s State, v View, repository int) bool {
+	b, r := backupsOf(s), v.Reports[s.Primary.Node].Report
+	switch {
+	case b.Plan == nil || b.Halted != nil || repository > len(b.Plan.Repositories):
+		return false
+	case s.IsStandbySite():
+		return s.Site.Source.Open
+	case r.Archive != nil && r.Archive.Failed != "" && len(b.Plan.Repositories) == 1: // The report does not say which repository fails.
+		return false
+	}
+	return !awaitsArchiveMode(r) && (r.Backups == nil || r.Backups.CanUse(b.Plan.Repositories[repository-1]))
+}
+
 // RestorableSince returns the start of the repository's current point-in-time recovery window. It returns the zero time
 // if the repository cannot restore the current state of the database. Repositories are numbered from 1.
 func (b Backups) RestorableSince(repository int) time.Time {
 	since, check := b.restorableSinceByRuns(repository), b.lastCheck(repository)
 	_, good := b.Last(repository, pgcluster.JobFull, pgcluster.JobIncremental)
 	switch {
-	case since.IsZero() || b.isBroken(repository):
+	case since.IsZero() || b.isBroken(repository) || b.Halted != nil:
 		return time.Time{}
 	case check.Broken():
 		return good.Ended

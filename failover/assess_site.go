@@ -73,22 +73,20 @@ func (d *assessment) takeoverBlockers() []string {
 		out = append(out, "automatic failover is paused there: run pgctl resume in site "+d.s.Site.Name)
 	}
 	own := SiteReport{Nodes: d.listSiteNodes(), Copies: d.s.K() + 1}
-	if !own.hasQuorum(func(n SiteNode) bool { return len(d.v.Reports[n.ID].Report.Unready) == 0 }) {
+	if !own.hasQuorum(func(n SiteNode) bool { return d.findFlaws(n.ID).worst() < flawFatal }) {
 		out = append(out, fmt.Sprintf("writes need %s with the current data, and too few are ready", words.CountNoun(own.Copies, "node")))
 	}
 	return out
 }
 
-// missingForTakeover returns what the hosts of this standby site lack, compared with the host of the primary.
-func (d *assessment) missingForTakeover() []string {
-	var active SiteReport
-	if d.v.Site.Report != nil {
-		active = *d.v.Site.Report
-	}
+// describeSiteFlaws lists the flaws of this standby site's reachable nodes, from the level lowest to the level below flawFatal.
+// If onlyNeeded is true, it omits the nodes that can be neither the primary nor a synchronous standby.
+func (d *assessment) describeSiteFlaws(lowest flawLevel, onlyNeeded bool) []string {
 	nodesByProblem := map[string][]pgcluster.NodeID{}
 	for _, m := range d.s.dataMembers() {
-		if r, ok := d.v.report(m.ID, d.p); ok {
-			for _, problem := range d.missingOnHost(r, active) {
+		isNeeded := !d.s.notPromotable(m.ID) || d.s.mayJoinSyncSet(m.ID)
+		if _, ok := d.v.report(m.ID, d.p); ok && (isNeeded || !onlyNeeded) {
+			for _, problem := range d.findFlaws(m.ID).describe(lowest, flawDisabling) {
 				nodesByProblem[problem] = append(nodesByProblem[problem], m.ID)
 			}
 		}
@@ -98,28 +96,6 @@ func (d *assessment) missingForTakeover() []string {
 		out = append(out, fmt.Sprintf("on %s, %s", explain.List(nodesByProblem[problem]), problem))
 	}
 	return out
-}
-
-func (d *assessment) missingOnHost(r pgcluster.Report, active SiteReport) []string {
-	var out []string
-	for _, item := range slices.Concat(without(active.Provides, r.Site.Provides), without(r.Lacks, active.Lacks)) {
-		out = append(out, "the "+item+" is missing")
-	}
-	if len(r.Pending) > 0 {
-		out = append(out, "these settings wait for pgctl restart: "+words.ShortList(r.Pending))
-	}
-	if plan := backupsOf(d.s).Plan; plan != nil && r.Backups != nil {
-		for _, repository := range plan.Repositories {
-			if !r.Backups.CanUse(repository) {
-				out = append(out, fmt.Sprintf("the backup repository %s is unusable", repository))
-			}
-		}
-	}
-	return out
-}
-
-func without(items, excluded []string) []string {
-	return slices.DeleteFunc(slices.Clone(items), func(item string) bool { return slices.Contains(excluded, item) })
 }
 
 // newestArchivedTimeline returns the highest timeline that any node has found in a backup repository, or 0.

@@ -30,6 +30,16 @@ type Backups struct {
 	Checks []pgcluster.ArchiveCheck `json:"checks,omitempty"` // The latest archive check of each repository.
 
 	Damaged []pgcluster.DamagedWAL `json:"damaged_wal,omitempty"` // The WAL files that nodes have found to be damaged, oldest first.
+
+	Halted *ArchiveHalt `json:"halted,omitempty"` // Present while the primary should archive WAL, but neither archives nor queues it.
+}
+
+// ArchiveHalt describes a primary whose WAL archiving is off.
+//
+//openapi:inline
+type ArchiveHalt struct {
+	Since      time.Time `json:"since"`
+	Overridden bool      `json:"overridden,omitempty"` // True if ALTER SYSTEM is the cause. Otherwise, the primary needs a restart.
 }
 
 // Proposal is a backup plan that the nodes validate before it replaces the current plan.
@@ -146,6 +156,7 @@ func AdvanceBackups(s State, v View, p Policy) State {
 	}
 	x := scheduler{d: draft{evaluator: newEvaluator(s.clone(), v, p)}, b: backupsOf(s)}
 	x.evaluateProposal()
+	x.recordHalt()
 	x.recordGaps()
 	x.recordChecks()
 	if x.b.Job != nil {
@@ -320,7 +331,7 @@ func (x *scheduler) jobBlocker() string {
 		return NotYet
 	case s.Generation.ID != 0 && (r.Backups == nil || r.Backups.System != s.SystemID && r.Backups.Problem == ""):
 		return NotYet // After an upgrade, the repositories must switch to the new system ID first.
-	case slices.Contains(r.Pending, "archive_mode"):
+	case awaitsArchiveMode(r):
 		return "the primary does not archive WAL until it is restarted: run pgctl restart --all"
 	}
 	return ""

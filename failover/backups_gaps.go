@@ -17,6 +17,33 @@ const (
 	maxRepairsPerHour = 3
 )
 
+// recordHalt records whether the primary's WAL archiving is off. PostgreSQL recycles WAL meanwhile, so the period becomes a gap when
+// archiving resumes, and the gap causes a new backup.
+func (x *scheduler) recordHalt() {
+	s := x.d.s
+	if x.b.Plan == nil {
+		x.b.Halted = nil
+		return
+	}
+	r, ok := x.d.v.report(s.Primary.Node, x.d.p)
+	if !ok || !r.Running() || s.Primary.Access != AccessOpen || r.Open != s.Primary.Epoch || r.Config < s.Settings.Version {
+		return
+	}
+	now, before := x.d.v.Wall.UTC(), x.b.Halted
+	switch overridden := r.Backups != nil && r.Backups.Overridden; {
+	case overridden || awaitsArchiveMode(r):
+		x.b.Halted = &ArchiveHalt{Since: now, Overridden: overridden}
+		if before != nil {
+			x.b.Halted.Since = before.Since
+		}
+	case before != nil:
+		x.b.Halted = nil
+		if _, good := x.b.Last(0, pgcluster.JobFull, pgcluster.JobIncremental); good.ID != 0 {
+			x.recordGap(r.Node, pgcluster.Gap{From: before.Since, To: now})
+		}
+	}
+}
+
 // recordGaps records the periods whose WAL the nodes have discarded or could not supply to a repository, and the damaged
 // WAL files that the nodes have found.
 func (x *scheduler) recordGaps() {

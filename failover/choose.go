@@ -124,7 +124,7 @@ func (d *evaluator) pledgedReports() map[pgcluster.NodeID]pgcluster.Report {
 }
 
 // bestStandby returns the best pledged standby that has the cluster's WAL up to floor, or false if there is none. It
-// prefers nodes with free disk space and no readiness problems, and then the most WAL. Ties go to a node outside the
+// prefers nodes with free disk space and the mildest flaws (see findFlaws), and then the most WAL. Ties go to a node outside the
 // lost primary's zone, then to the higher priority, then to the least WAL left to replay.
 //
 // A node that cannot be synchronous is a last resort. A node that is absent or tagged nofailover is never chosen.
@@ -159,7 +159,7 @@ func (d *evaluator) comparePromotable(a, b pgcluster.Report) int {
 	return cmp.Or(
 		compareBools(!canBeSync(m), !canBeSync(o)),
 		compareBools(lowOnDisk(a), lowOnDisk(b)),
-		compareBools(len(d.readinessProblems(a.Node)) > 0, len(d.readinessProblems(b.Node)) > 0),
+		cmp.Compare(d.rankFitness(a.Node), d.rankFitness(b.Node)),
 		b.Position.Compare(a.Position),
 		compareBools(d.s.sameZone(a.Node, from), d.s.sameZone(b.Node, from)),
 		cmp.Compare(o.Priority, m.Priority),

@@ -11,7 +11,7 @@ import (
 // LogicalSlots records the primary's logical replication slots, so that the cluster can report which slots a change of
 // primary has lost. The consumers of a lost slot would otherwise retry forever.
 type LogicalSlots struct {
-	Epoch uint64     `json:"epoch"` // The epoch whose primary reported Names.
+	Epoch uint64     `json:"epoch"` // The epoch whose primary reported Names, or 0 if that primary is in the other site.
 	Names []string   `json:"names,omitempty"`
 	Lost  []LostSlot `json:"lost,omitempty"`
 }
@@ -44,7 +44,7 @@ func recordLogicalSlots(d *draft) {
 		current.Lost = append(current.Lost, LostSlot{Name: name, Epoch: epoch, At: d.v.Wall.UTC().Truncate(time.Second)})
 		d.record(Event{
 			At: d.v.Wall, Epoch: epoch, Kind: "slot lost", Node: r.Node,
-			Reason: fmt.Sprintf("logical slot %s of epoch %d is missing on the new primary, so its consumer cannot continue", name, previous.Epoch),
+			Reason: fmt.Sprintf("logical slot %s is missing on the new primary, so its consumer cannot continue", name),
 		})
 	}
 	if d.s.LogicalSlots = nil; len(current.Names)+len(current.Lost) > 0 {

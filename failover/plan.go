@@ -32,6 +32,8 @@ type Plan struct {
 	Refused string             `json:"refused,omitempty"` // The reason why the operation is impossible.
 	Missing []pgcluster.NodeID `json:"missing,omitempty"` // If the operation is refused, the unreachable nodes whose return could make it possible.
 
+	Warnings []string `json:"warnings,omitempty"` // What the promoted node would lack, and what else the operator should know.
+
 	Sync  string `json:"sync,omitempty"`  // The synchronous replication rule that the new primary would start with.
 	After string `json:"after,omitempty"` // The reason why writes would still be blocked afterwards. It is empty if writes would continue.
 	// The bytes of unacknowledged WAL that only the old primary has, according to the last reports, or -1 if unknown.
@@ -372,6 +374,9 @@ func PlanSwitchover(s State, v View, p Policy, to pgcluster.NodeID) Plan {
 		op := next.Op
 		op.Sync = outcome.nextSync(op.To)
 		out.To, out.Epoch, out.Sync, out.After = op.To, op.Epoch, op.Sync.String(), outcome.blockerAfterwards()
+		for _, text := range d.findFlaws(op.To).describe(flawMinor, flawFatal) {
+			out.Warnings = append(out.Warnings, "on "+string(op.To)+", "+text)
+		}
 	}
 	r, ok := v.report(s.Primary.Node, p)
 	out.Nodes = d.plannedNodes(func(id pgcluster.NodeID) (Choice, explain.Fact) {

@@ -121,13 +121,13 @@ func (d *planner) ineligibleReason(id pgcluster.NodeID) explain.Fact {
 func (d *planner) failoverPreference(a, b pgcluster.Report) explain.Fact {
 	m, _ := d.s.Member(a.Node)
 	o, _ := d.s.Member(b.Node)
-	out := explain.Better{By: explain.ByName, Than: b.Node, Unready: d.readinessProblems(b.Node), From: d.s.Op.From}
+	out := explain.Better{By: explain.ByName, Than: b.Node, Unready: d.findFlaws(b.Node).describe(flawDependency, flawFatal), From: d.s.Op.From}
 	switch {
 	case canBeSync(m) != canBeSync(o):
 		out.By = explain.BySync
 	case lowOnDisk(a) != lowOnDisk(b):
 		out.By = explain.ByRoom
-	case (len(d.readinessProblems(a.Node)) > 0) != (len(out.Unready) > 0):
+	case d.rankFitness(a.Node) != d.rankFitness(b.Node):
 		out.By = explain.ByReadiness
 	case a.Position.Timeline != b.Position.Timeline:
 		out.By, out.Have, out.Other = explain.ByTimeline, int64(a.Position.Timeline), int64(b.Position.Timeline)
@@ -150,7 +150,7 @@ func (d *planner) switchoverChoice(r pgcluster.Report, id pgcluster.NodeID, plan
 		requested = ""
 	}
 	if !d.canSwitchTo(r, id, requested) {
-		_, refusals := d.switchoverTarget(r, id)
+		_, refusals := d.switchoverTarget(r, id, d.p.toleratedFlaws())
 		if len(refusals) == 0 {
 			return ChoiceNo, explain.OnlyIfAsked
 		}
@@ -168,7 +168,7 @@ func (d *planner) switchoverChoice(r pgcluster.Report, id pgcluster.NodeID, plan
 	case id == plan.To && len(others) == 0:
 		return ChoiceChosen, explain.OnlyAtOnce
 	case id == plan.To:
-		next, _ := d.switchoverTarget(withoutSender(r, id), "")
+		next, _ := d.switchoverTarget(withoutSender(r, id), "", d.p.toleratedFlaws())
 		return ChoiceChosen, d.switchoverPreference(r, id, next)
 	case plan.Asked == "" && plan.To != "":
 		return ChoicePossible, explain.Behind{Best: plan.To, Why: d.switchoverPreference(r, plan.To, id)}
@@ -180,7 +180,7 @@ func (d *planner) switchoverChoice(r pgcluster.Report, id pgcluster.NodeID, plan
 // named the node, and is "" otherwise. A node that is tagged nosync is chosen only by name.
 func (d *planner) canSwitchTo(r pgcluster.Report, id, requested pgcluster.NodeID) bool {
 	m, _ := d.s.Member(id)
-	best, _ := d.switchoverTarget(r, id)
+	best, _ := d.switchoverTarget(r, id, d.p.toleratedFlaws())
 	return best == id && (requested == id || d.s.Sync.Durable.Has(id) || !m.NoSync)
 }
 
@@ -200,6 +200,8 @@ func (d *planner) switchoverPreference(r pgcluster.Report, a, b pgcluster.NodeID
 	switch {
 	case d.lowOnDisk(a) != d.lowOnDisk(b):
 		out.By = explain.ByRoom
+	case d.rankFitness(a) != d.rankFitness(b):
+		out.By, out.Unready = explain.ByReadiness, d.findFlaws(b).describe(flawDependency, flawFatal)
 	case m.Priority != o.Priority:
 		out.By, out.Have, out.Other = explain.ByPriority, int64(m.Priority), int64(o.Priority)
 	case d.s.sameZone(a, r.Node) != d.s.sameZone(b, r.Node):

@@ -37,6 +37,11 @@ func PlanSiteSwitchover(s State, v View, p Policy) SitePlan {
 	peer, _ := d.peerReport()
 	out := SitePlan{From: s.Site.Name, To: s.Site.Peer.Name, Warnings: slices.Clone(peer.Missing)}
 	out.Refused = cmp.Or(refusalReason(s.requireStable()), d.siteSwitchoverBlocker())
+	if out.Refused == "" && len(peer.Unfit) > 0 && !p.ForceSwitchover {
+		out.Refused = fmt.Sprintf("site %s %s", out.To, explain.NotReady{Unready: peer.Unfit, Forceable: true})
+		out.Warnings = without(out.Warnings, peer.Unfit)
+	}
+	out.Warnings = append(out.Warnings, warnAboutLostSync(out.To, s.K()+1, peer.Copies)...)
 	primary := v.Reports[s.Primary.Node].Report
 	if len(primary.LogicalSlots) > 0 {
 		out.Warnings = append(out.Warnings, "these logical replication slots would be lost: "+words.ShortList(primary.LogicalSlots))
@@ -45,6 +50,15 @@ func PlanSiteSwitchover(s State, v View, p Policy) SitePlan {
 		out.Warnings = append(out.Warnings, "these unlogged tables and sequences would be emptied: "+words.ShortList(primary.Unlogged))
 	}
 	return out
+}
+
+// warnAboutLostSync returns a warning if commits, which are stored on before nodes, would be stored on only one node once the site
+// is active. The value 0 means unknown.
+func warnAboutLostSync(site string, before, after int) []string {
+	if before <= 1 || after != 1 {
+		return nil
+	}
+	return []string{fmt.Sprintf("synchronous replication and automatic failover would end, because site %s stores each commit on only one node", site)}
 }
 
 // siteSwitchoverBlocker returns the reason why the standby site cannot take over promptly, or "".
@@ -98,7 +112,10 @@ func PlanSitePromotion(s State, v View, p Policy) SitePlan {
 		out.Refused = "no reachable node of this site has data and may be promoted"
 	default:
 		d.estimateSiteLoss(&out, slices.MaxFunc(candidates, d.compareForTakeover))
-		out.Warnings = slices.Concat(out.Warnings, d.takeoverBlockers(), d.missingForTakeover())
+		out.Warnings = slices.Concat(out.Warnings, d.takeoverBlockers(), d.describeSiteFlaws(flawMinor, false))
+		if peer := v.Site.Report; peer != nil {
+			out.Warnings = append(out.Warnings, warnAboutLostSync(out.To, peer.Copies, s.K()+1)...)
+		}
 	}
 	return out
 }

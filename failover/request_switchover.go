@@ -15,7 +15,7 @@ type RefusedError struct{ Reason string }
 func (e *RefusedError) Error() string { return "refused: " + e.Reason }
 
 // Switchover starts to move the primary role to node to. If to is empty, it chooses the standby with the highest
-// priority among those with free disk space. Ties go to another zone, then to the most WAL, then to the least WAL left
+// priority among the fittest nodes. Ties go to another zone, then to the most WAL, then to the least WAL left
 // to replay. It returns a *RefusedError unless the move can be done promptly and without data loss. If the primary is
 // fenced, Switchover starts a failover instead.
 func Switchover(s State, v View, p Policy, to pgcluster.NodeID, reason string) (State, error) {
@@ -51,7 +51,7 @@ func Switchover(s State, v View, p Policy, to pgcluster.NodeID, reason string) (
 	if s.hasOnlyPrimary() {
 		return s, &RefusedError{"a single node has no standby to switch over to: add a node with pgctl node add, or use pgctl restart"}
 	}
-	best, refusals := d.switchoverTarget(r, to)
+	best, refusals := d.switchoverTarget(r, to, p.toleratedFlaws())
 	if best == "" {
 		return s, &RefusedError{formatRefusals(refusals)}
 	}

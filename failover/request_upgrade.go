@@ -31,7 +31,7 @@ func BeginUpgrade(s State, v View, p Policy, major int, maxPause time.Duration, 
 	if why := cmp.Or(refuseMaxPause(maxPause), refuseUpgrade(&d.evaluator, from.Major, major)); why != "" {
 		return s, &RefusedError{why}
 	}
-	to, refusals := d.switchoverTarget(r, "")
+	to, refusals := d.switchoverTarget(r, "", flawMinor)
 	if s.SingleNode {
 		to = r.Node
 	}

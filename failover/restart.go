@@ -121,7 +121,7 @@ func (d *decision) restartPrimary(r pgcluster.Report) {
 	op := d.s.Op
 	op.Todo = op.Todo[1:]
 	if len(op.Todo) == 0 && len(r.Lower) == 0 && len(r.Unlogged) == 0 && !d.s.SingleNode {
-		op.To, _ = d.switchoverTarget(r, "")
+		op.To, _ = d.switchoverTarget(r, "", flawMinor)
 	}
 	op.InPlace = op.To == ""
 	op.enterPhase(PhaseCheckpoint, d.v)

@@ -202,7 +202,7 @@ func (d *decision) becomeStandbySite(term uint64) {
 	d.s.Site = &Site{Name: old.Name, Role: SiteStandby, Term: term, LossBefore: old.LossBefore, Peer: old.Peer, Copied: old.Copied}
 	d.beginStandbyEpoch()
 	d.s.Site.Since = d.s.Primary.Epoch
-	d.s.Op, d.s.Trial, d.s.LogicalSlots, d.s.Forks = nil, nil, nil, d.s.listOpenedForks()
+	d.s.Op, d.s.Trial, d.s.LogicalSlots, d.s.Forks = nil, nil, sharedLogicalSlots(d.s), d.s.listOpenedForks()
 	d.s.Sync, d.s.Floor, d.s.Backups = Sync{Seq: d.s.Sync.Seq + 1}, pgcluster.Position{}, sharedBackups(d.s)
 }
 

@@ -18,10 +18,22 @@ type SharedConfig struct {
 	Roster   *pgcluster.Roster `json:"roster,omitempty"`
 	HBA      *pgcluster.HBA    `json:"hba,omitempty"`
 	Backups  *Backups          `json:"backups,omitempty"`
+
+	LogicalSlots *LogicalSlots `json:"logical_slots,omitempty"` // The slots that a takeover loses, and the slots that are already lost.
 }
 
 func sharedConfigOf(s State) SharedConfig {
-	return SharedConfig{Mode: s.Settings.Mode, Postgres: s.Settings.Postgres, Roster: s.Roster, HBA: s.HBA, Backups: sharedBackups(s)}
+	return SharedConfig{
+		Mode: s.Settings.Mode, Postgres: s.Settings.Postgres, Roster: s.Roster, HBA: s.HBA, Backups: sharedBackups(s), LogicalSlots: sharedLogicalSlots(s),
+	}
+}
+
+// sharedLogicalSlots returns the record of logical slots without its epoch, which has no meaning in the other site.
+func sharedLogicalSlots(s State) *LogicalSlots {
+	if s.LogicalSlots == nil {
+		return nil
+	}
+	return &LogicalSlots{Names: s.LogicalSlots.Names, Lost: s.LogicalSlots.Lost}
 }
 
 // sharedBackups returns the backup state without the work in progress, which belongs to one site's nodes.
@@ -36,7 +48,7 @@ func sharedBackups(s State) *Backups {
 
 func (c SharedConfig) equal(o SharedConfig) bool {
 	return cmp.Or(c.Mode, ModeProtect) == cmp.Or(o.Mode, ModeProtect) && maps.Equal(c.Postgres, o.Postgres) && c.HBA.Equal(o.HBA) &&
-		reflect.DeepEqual(c.Roster, o.Roster) && reflect.DeepEqual(c.Backups, o.Backups)
+		reflect.DeepEqual(c.Roster, o.Roster) && reflect.DeepEqual(c.Backups, o.Backups) && reflect.DeepEqual(c.LogicalSlots, o.LogicalSlots)
 }
 
 // copySharedConfig adopts the configuration of the other site.
@@ -57,7 +69,7 @@ func (d *draft) copySharedConfig(peer SiteReport) {
 	}
 	before := d.s.Config()
 	d.s.Settings.Mode, d.s.Settings.Postgres, d.s.Roster, d.s.HBA, d.s.Backups = c.Mode, c.Postgres, c.Roster, c.HBA, c.Backups
-	d.s.Site.Copied = peer.stamp()
+	d.s.LogicalSlots, d.s.Site.Copied = c.LogicalSlots, peer.stamp()
 	for _, run := range backupsOf(d.s).Runs { // The schedule orders jobs by their IDs.
 		d.s.Ops = max(d.s.Ops, run.ID)
 	}

@@ -33,11 +33,14 @@ type SiteReport struct {
 	Copies      int        `json:"copies"`                 // The number of nodes that must store a commit while this site is active.
 	Blockers    []string   `json:"blockers,omitempty"`     // The reasons why a standby site cannot take over in a switchover.
 	Missing     []string   `json:"missing,omitempty"`      // What a standby site would lack after a takeover.
+	Unfit       []string   `json:"unfit,omitempty"`        // The items of "missing" because of which a switchover must be forced.
 
 	// The remaining fields describe the primary of an active site.
 	Sender   *pgcluster.Sender `json:"sender,omitempty"`   // The walsender that serves the standby site.
 	Provides []string          `json:"provides,omitempty"` // The host's configuration that xpd cannot copy.
 	Lacks    []string          `json:"lacks,omitempty"`    // The locales and libraries that are missing on that host too.
+
+	LacksLegacyZones bool `json:"lacks_legacy_zones,omitempty"` // True if that host has no time zones such as US/Eastern.
 }
 
 // SiteNode is the WAL position of one node of a site.
@@ -71,12 +74,13 @@ func (d *assessment) describeOwnSite() SiteReport {
 		Handover: site.Handover, RunsPrimary: d.mayRunPrimary(), Nodes: d.listSiteNodes(), Copies: s.K() + 1,
 	}
 	if s.IsStandbySite() {
-		out.Blockers, out.Missing = d.takeoverBlockers(), d.missingForTakeover()
+		out.Blockers, out.Missing = d.takeoverBlockers(), d.describeSiteFlaws(flawMinor, false)
+		out.Unfit = d.describeSiteFlaws(flawDisabling, true) // A takeover promotes the first node that has all WAL, so all must be fit.
 		return out
 	}
 	r, ok := d.v.report(s.Primary.Node, d.p)
 	out.Source = Source{Node: s.Primary.Node, Epoch: s.Primary.Epoch, Open: s.Primary.Access == AccessOpen && (!ok || r.Open == s.Primary.Epoch)}
-	out.Sender, out.Provides, out.Lacks = r.Site.Sender, r.Site.Provides, r.Lacks
+	out.Sender, out.Provides, out.Lacks, out.LacksLegacyZones = r.Site.Sender, r.Site.Provides, r.Lacks, r.LacksLegacyZones
 	return out
 }
 

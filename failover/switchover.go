@@ -27,8 +27,8 @@ func formatRefusals(rs []refusal) string {
 }
 
 // switchoverTarget returns the best standby for a switchover from the primary r, and the reasons why other standbys are
-// ineligible. If to is not empty, only that node is considered.
-func (d *evaluator) switchoverTarget(r pgcluster.Report, to pgcluster.NodeID) (pgcluster.NodeID, []refusal) {
+// ineligible. If to is not empty, only that node is considered. A standby with a flaw above the level tolerated is ineligible.
+func (d *evaluator) switchoverTarget(r pgcluster.Report, to pgcluster.NodeID, tolerated flawLevel) (pgcluster.NodeID, []refusal) {
 	var eligible []pgcluster.Member
 	var refusals []refusal
 	refuse := func(id pgcluster.NodeID, why explain.Fact) { refusals = append(refusals, refusal{id, why}) }
@@ -36,7 +36,7 @@ func (d *evaluator) switchoverTarget(r pgcluster.Report, to pgcluster.NodeID) (p
 		if m.ID == d.s.Primary.Node || (to != "" && m.ID != to) {
 			continue
 		}
-		switch {
+		switch found := d.findFlaws(m.ID); {
 		case m.NoFailover:
 			refuse(m.ID, explain.NoFailover)
 		case d.s.isAbsent(m.ID):
@@ -49,8 +49,10 @@ func (d *evaluator) switchoverTarget(r pgcluster.Report, to pgcluster.NodeID) (p
 			refuse(m.ID, explain.NotInSyncSet)
 		case d.replayBacklog(r, m.ID) != "":
 			refuse(m.ID, explain.Plain(d.replayBacklog(r, m.ID)))
-		case len(d.readinessProblems(m.ID)) > 0:
-			refuse(m.ID, explain.NotReady{Unready: d.readinessProblems(m.ID)})
+		case found.worst() > tolerated:
+			refuse(m.ID, explain.NotReady{
+				Unready: found.describe(tolerated+1, flawFatal), Forceable: tolerated == flawDependency && found.worst() == flawDisabling,
+			})
 		default:
 			eligible = append(eligible, m)
 		}
@@ -62,28 +64,13 @@ func (d *evaluator) switchoverTarget(r pgcluster.Report, to pgcluster.NodeID) (p
 	return slices.MaxFunc(eligible, func(a, b pgcluster.Member) int {
 		return cmp.Or(
 			compareBools(d.lowOnDisk(b.ID), d.lowOnDisk(a.ID)),
+			cmp.Compare(d.rankFitness(b.ID), d.rankFitness(a.ID)),
 			cmp.Compare(a.Priority, b.Priority),
 			compareBools(d.s.sameZone(b.ID, r.Node), d.s.sameZone(a.ID, r.Node)),
 			cmp.Compare(flushed(a.ID), flushed(b.ID)),
 			cmp.Compare(d.replayedLSN(r, a.ID), d.replayedLSN(r, b.ID)),
 		)
 	}).ID, refusals
-}
-
-// readinessProblems returns the reasons why node id would be a poor primary, according to its last report. A missing locale
-// or library (Report.Lacks) is ignored if it is missing on the primary's host too.
-func (d *snapshot) readinessProblems(id pgcluster.NodeID) []string {
-	r := d.v.Reports[id].Report
-	problems := slices.Clone(r.Unready)
-	if r.Damaged != "" {
-		problems = append(problems, "its data directory is damaged")
-	}
-	for _, dependency := range r.Lacks {
-		if !slices.Contains(d.v.Reports[d.s.Primary.Node].Report.Lacks, dependency) {
-			problems = append(problems, "its host is missing the "+dependency)
-		}
-	}
-	return problems
 }
 
 // replayedLSN returns the higher of the replay positions that standby id and the primary r report for that standby. An

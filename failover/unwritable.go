@@ -46,13 +46,13 @@ func refusesWrites(r pgcluster.Report) explain.RefusesWrites {
 // diskSwitchoverTarget returns the standby that can take over from the primary r, which is out of disk space, or the
 // reason why no standby can.
 func (d *evaluator) diskSwitchoverTarget(r pgcluster.Report) (pgcluster.NodeID, string) {
-	to, refusals := d.switchoverTarget(r, "")
+	to, refusals := d.switchoverTarget(r, "", flawDisabling)
 	if to == "" {
 		return "", formatRefusals(refusals)
 	}
 	for _, id := range slices.Concat([]pgcluster.NodeID{to}, d.s.Sync.Durable.Members) {
 		hasSpace := !d.lowOnDisk(id) && (!hasScarceDisk(r) || d.v.Reports[id].Report.HasAmpleSpace())
-		if eligible, _ := d.switchoverTarget(r, id); eligible == id && hasSpace {
+		if eligible, _ := d.switchoverTarget(r, id, flawDisabling); eligible == id && hasSpace {
 			return id, ""
 		}
 	}

@@ -58,6 +58,9 @@ type Policy struct {
 	MaxGap      pgcluster.LSN // The maximum WAL lag for joining the sync set, and the maximum replay backlog for a switchover.
 
 	MaxReplayLag time.Duration // The maximum replay lag of a switchover target.
+
+	// An operator's request can set the remaining fields for itself.
+	ForceSwitchover bool // True if a switchover may choose a node that has a full disk or cannot archive WAL.
 }
 
 // DefaultPolicy returns the policy for hosts in one region.

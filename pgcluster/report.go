@@ -196,10 +196,12 @@ type Report struct {
 	OwnSlots      bool `json:"own_slots,omitempty"`      // True if a client uses logical decoding on this standby.
 
 	LogicalSlotsIn uint64      `json:"logical_slots_in,omitempty"` // The epoch in which this node was the primary when it listed its logical slots.
-	Lacks          []string    `json:"lacks,omitempty"`            // The locales and libraries that databases need and that are missing on this host.
+	Lacks          []string    `json:"lacks,omitempty"`            // The locales, libraries and time zones that databases need and that are missing on this host.
 	MD5Roles       []string    `json:"md5_roles,omitempty"`        // The roles that cannot log in because their password is an MD5 hash. Only a primary reports them.
 	Locks          []LockQueue `json:"locks,omitempty"`            // The lock queues on a primary. Queues in which xpd waits come first.
 	Unlogged       []string    `json:"unlogged,omitempty"`         // The unlogged tables and sequences of a primary whose contents a change of primary would lose.
+
+	LacksLegacyZones bool `json:"lacks_legacy_zones,omitempty"` // True if the host has no time zones such as US/Eastern.
 
 	CertificateEnds time.Time `json:"certificate_ends,omitzero"` // The expiry of the node's certificate, or of its CA if that is earlier.
 	RunsSince       time.Time `json:"runs_since,omitzero"`       // The time since which xpd has seen PostgreSQL respond, by the node's clock.

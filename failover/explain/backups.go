@@ -20,12 +20,18 @@ type Backups struct {
 	NoRoom        bool            // True if no standby has disk space for a restore test.
 
 	Checks []pgcluster.ArchiveCheck // The latest archive check of each repository.
+
+	Halted     time.Time // Since when the primary's WAL archiving is off, or zero.
+	Overridden bool      // True if ALTER SYSTEM has turned archiving off.
 }
+
+// CodeNotArchiving means that backups are enabled, but the primary's WAL archiving is off.
+const CodeNotArchiving finding.Code = "XPD-D118"
 
 // IsAboutBackups reports whether the code belongs to a finding about backups.
 func IsAboutBackups(c finding.Code) bool {
 	return slices.Contains([]finding.Code{
-		CodeArchive, CodeRepository, CodeBackup, CodeWALWaits, CodeRestoreTest, CodeKit, CodeWeakKeys, CodeWALMissing, CodeWALGap,
+		CodeArchive, CodeRepository, CodeBackup, CodeWALWaits, CodeRestoreTest, CodeKit, CodeWeakKeys, CodeWALMissing, CodeWALGap, CodeNotArchiving,
 	}, c)
 }
 
@@ -56,6 +62,7 @@ func (ck *checker) checkBackups() {
 	if b == nil {
 		return
 	}
+	ck.checkArchiveHalt()
 	for i, repository := range b.Plan.Repositories {
 		const retryRemedy = "xpd retries automatically; after you fix the cause, run pgctl backup create to retry immediately"
 		switch r := b.Taken[i]; {
@@ -101,6 +108,19 @@ func (ck *checker) checkBackups() {
 		ck.add(CodeKit, finding.SeverityWarning, "", problem+": without a current bundle, no backup can be read if all hosts are lost",
 			"run pgctl backup kit FILE on a cluster host, and store the file outside the cluster")
 	}
+}
+
+func (ck *checker) checkArchiveHalt() {
+	b := ck.Backups
+	if b.Halted.IsZero() {
+		return
+	}
+	remedy := "run pgctl restart --all, which turns archive_mode on; xpd then takes a new backup"
+	if b.Overridden {
+		remedy = "on the primary, run ALTER SYSTEM RESET for archive_mode, archive_command and archive_library, then SELECT pg_reload_conf()"
+	}
+	ck.add(CodeNotArchiving, finding.SeverityCritical, ck.Primary,
+		fmt.Sprintf("backups are enabled, but the primary does not archive WAL: changes after %s cannot be restored", Time(b.Halted)), remedy)
 }
 
 // checkArchive reports the result of the last check of the WAL archive in the repository with index i.

@@ -53,6 +53,9 @@ func (ck *checker) expiredCertificates(ids []pgcluster.NodeID) []pgcluster.NodeI
 	return out
 }
 
+// LegacyZonesMissing describes a host without the names of time zones that some distributions package separately.
+const LegacyZonesMissing = "time zones such as US/Eastern and Asia/Calcutta are missing"
+
 // checkHost reports problems with a node's data and with the software on its host.
 func (ck *checker) checkHost(r pgcluster.Report) {
 	if r.Damaged != "" {
@@ -63,9 +66,12 @@ func (ck *checker) checkHost(r pgcluster.Report) {
 		ck.add(CodeDamaged, finding.SeverityCritical, r.Node, "PostgreSQL cannot start because its data directory is damaged: "+r.Damaged, remedy)
 	}
 	if len(r.Lacks) > 0 {
-		ck.add(CodeLacks, finding.SeverityWarning, r.Node, "the host is missing locales or libraries that databases need: "+words.ShortList(r.Lacks),
+		ck.add(CodeLacks, finding.SeverityWarning, r.Node, "the host is missing locales, libraries or time zones that databases need: "+words.ShortList(r.Lacks),
 			"for a locale, edit /etc/locale.gen and run locale-gen on the host, then run pgctl restart "+string(r.Node)+
-				"; for a library, install the extension's package")
+				"; for a library, install the extension's package; for a time zone, install tzdata-legacy")
+	}
+	if r.LacksLegacyZones && slices.ContainsFunc(ck.Nodes, func(n Node) bool { return n.ID == ck.Primary && n.Seen() && !n.Report.LacksLegacyZones }) {
+		ck.add(CodeLacks, finding.SeverityWarning, r.Node, LegacyZonesMissing+", although the primary's host has them", "install tzdata-legacy on the host")
 	}
 	if len(r.MD5Roles) > 0 {
 		ck.add(CodeMD5Password, finding.SeverityWarning, r.Node,

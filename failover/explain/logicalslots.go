@@ -1,12 +1,17 @@
 package explain
 
 import (
+	"slices"
+
 	"github.com/xpd-platform/xpd/internal/finding"
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
 // logicalSlotRemedy returns the advice for making the logical slots of the primary, whose report is r, survive a failover.
-func logicalSlotRemedy(r pgcluster.Report) string {
+func (ck *checker) logicalSlotRemedy(r pgcluster.Report) string {
+	if !slices.ContainsFunc(ck.Nodes, func(n Node) bool { return n.Data && n.ID != r.Node }) {
+		return "add a standby in this site with pgctl node add, because only such a standby can keep a copy of the slots"
+	}
 	switch v, _ := pgcluster.ParseVersion(r.Version); { // An older xpd reports no version, and runs the oldest supported PostgreSQL.
 	case v.SyncsSlots:
 		return "make the slots failover slots (ALTER SUBSCRIPTION … SET (failover = true), or the consumer's failover option), " +

@@ -164,7 +164,7 @@ func (ck *checker) checkReportedLists(n Node) {
 		},
 		{
 			CodeLogicalSlot, n.Feeds, "these logical slots would be lost if this node failed",
-			logicalSlotRemedy(r) + ", or be ready to recreate the slots after a failover; drop slots that have no consumer",
+			ck.logicalSlotRemedy(r) + ", or be ready to recreate the slots after a failover; drop slots that have no consumer",
 		},
 		{
 			CodeCrowd, r.Crowd, "all connections are in use, so PostgreSQL rejects new application connections",

@@ -80,7 +80,7 @@ func (o TakeOver) Safe() bool { return !o.Lonely && len(o.Unready) == 0 }
 func (o TakeOver) String() string {
 	switch {
 	case len(o.Unready) > 0:
-		return fmt.Sprintf("%s becomes primary, though it %s", o.Candidates[0], NotReady{o.Unready})
+		return fmt.Sprintf("%s becomes primary, though it %s", o.Candidates[0], NotReady{Unready: o.Unready})
 	case o.Lonely:
 		return fmt.Sprintf("%s becomes primary, and writes wait for a second node", o.Candidates[0])
 	case len(o.Candidates) == 1:

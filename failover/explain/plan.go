@@ -72,10 +72,18 @@ func (f NotStreaming) String() string {
 	return fmt.Sprintf("does not stream from %s, or is too far behind", f.Primary)
 }
 
-// NotReady describes a node on which a change of primary would fail. Unready lists the problems.
-type NotReady struct{ Unready []string }
+// NotReady describes a node or a site that is unfit to take over. Unready lists the problems.
+type NotReady struct {
+	Unready   []string
+	Forceable bool // True if an operator can force the switchover.
+}
 
-func (f NotReady) String() string { return "is not ready: " + words.ShortList(f.Unready) }
+func (f NotReady) String() string {
+	if f.Forceable {
+		return "is not ready: " + words.ShortList(f.Unready) + " (fix this first, or repeat the switchover with --force)"
+	}
+	return "is not ready: " + words.ShortList(f.Unready)
+}
 
 // Trait is a criterion for ranking candidates.
 type Trait int
@@ -110,7 +118,7 @@ func (f Better) String() string {
 	case ByRoom:
 		return fmt.Sprintf("%s is low on disk space", f.Than)
 	case ByReadiness:
-		return fmt.Sprintf("%s %s", f.Than, NotReady{f.Unready})
+		return fmt.Sprintf("%s %s", f.Than, NotReady{Unready: f.Unready})
 	case ByTimeline:
 		return fmt.Sprintf("timeline %d, %s is on %d", f.Have, f.Than, f.Other)
 	case ByWAL:

@@ -125,6 +125,9 @@ func (b backups) list(r *route.Request) (wire.BackupList, error) {
 				Repository: repo.String(), Backups: append(pgcluster.Catalog{}, c...),
 				Windows: append([]pgcluster.Window{}, c.Windows(pgcluster.GapsOf(repo, state.Gaps))...),
 			}
+			if err == nil {
+				err = b.endStalledWindow(ctx, i+1, h.Windows)
+			}
 			if err != nil {
 				h.Error = fmt.Sprintf("on %s: %v", b.s.Self, err)
 			}
@@ -133,6 +136,29 @@ func (b backups) list(r *route.Request) (wire.BackupList, error) {
 	}
 	wg.Wait()
 	return out, nil
+}
+
+// archiveReader is the optional part of Repositories that reads the archived WAL.
+type archiveReader interface {
+	LastRestorable(ctx context.Context, repository int) (time.Time, error)
+}
+
+// endStalledWindow ends the last of the restorable periods at the last archived commit, unless new WAL still reaches the repository.
+func (b backups) endStalledWindow(ctx context.Context, repository int, windows []pgcluster.Window) error {
+	st, _ := b.s.State()
+	reader, ok := b.s.Repositories.(archiveReader)
+	if !ok || len(windows) == 0 {
+		return nil
+	}
+	last := &windows[len(windows)-1]
+	if !last.To.IsZero() || failover.IsArchiving(st, b.s.View(), repository) {
+		return nil
+	}
+	end, err := reader.LastRestorable(ctx, repository)
+	if last.To = end.UTC(); end.Before(last.From) {
+		last.To = last.From
+	}
+	return err
 }
 
 func (b backups) preview(r *route.Request, in wire.BackupJobRequest) (pgcluster.RestorePreview, error) {

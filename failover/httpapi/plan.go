@@ -25,7 +25,7 @@ func (s *server) plan(r *http.Request) (wire.ClusterPlan, error) {
 	case failover.KindFailover:
 		body.Plan = failover.PlanFailover(st, v, s.Policy, to)
 	case failover.KindSwitchover:
-		body.Plan = failover.PlanSwitchover(st, v, s.Policy, to)
+		body.Plan = failover.PlanSwitchover(st, v, s.switchoverPolicy(isForced(r)), to)
 	default:
 		return wire.ClusterPlan{}, invalid("kind", fmt.Sprintf("must be failover or switchover, but is %.40q", kind))
 	}

@@ -60,6 +60,7 @@ func (s *server) listStatusRoutes() []route.Route {
 		Params: []route.Param{
 			route.Query[string]("kind", "The operation to preview.").Require().Constrain("enum=failover,enum=switchover"),
 			route.Query[string]("to", "The node to promote."),
+			forceParam(),
 		},
 	}, {
 		Pattern: "GET /v1/cluster/switchover-impact", ID: "getSwitchoverImpact", Summary: "List the unlogged tables and long transactions that a switchover would lose",

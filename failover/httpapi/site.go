@@ -33,7 +33,7 @@ func (s *server) listSiteRoutes() []route.Route {
 		Pattern: "DELETE /v1/cluster/site", ID: "removeSite", Summary: "Remove the standby site", Access: dba, OptionalBody: true,
 	}), {
 		Pattern: "GET /v1/cluster/site/switchover", ID: "planSiteSwitchover", Summary: "Preview a site switchover",
-		Description: dryRunNote, Access: dba, Handler: s.serveSitePlan(failover.PlanSiteSwitchover),
+		Description: dryRunNote, Access: dba, Handler: s.serveSitePlan(failover.PlanSiteSwitchover), Params: []route.Param{forceParam()},
 	}, changeRoute(s, s.switchSite, route.Route{
 		Pattern: "POST /v1/cluster/site/switchover", ID: "switchSite", Summary: "Swap the roles of the two sites without data loss",
 		Description: "Only the active site accepts this request.", Access: dba, OptionalBody: true, Status: http.StatusAccepted, Returns: hasStarted,
@@ -50,9 +50,9 @@ func (s *server) listSiteRoutes() []route.Route {
 }
 
 func (s *server) serveSitePlan(plan func(failover.State, failover.View, failover.Policy) failover.SitePlan) route.Handler {
-	return serveRedacted(func(*http.Request) (failover.SitePlan, error) {
+	return serveRedacted(func(r *http.Request) (failover.SitePlan, error) {
 		st, _ := s.State()
-		return plan(st, s.View(), s.Policy), nil
+		return plan(st, s.View(), s.switchoverPolicy(isForced(r))), nil
 	})
 }
 
@@ -117,9 +117,10 @@ func (s *server) removeSite(a changeRequest[wire.ReasonRequest]) (wire.SiteAnswe
 	})
 }
 
-func (s *server) switchSite(a changeRequest[wire.ReasonRequest]) (wire.SiteAnswer, error) {
-	return s.changeSite(a.Context(), a.auditEntry("site switchover", a.in.Reason), func(st failover.State, v failover.View) (failover.State, error) {
-		return failover.SwitchSite(st, v, s.Policy, a.historyReason(a.in.Reason))
+func (s *server) switchSite(a changeRequest[wire.SwitchSiteRequest]) (wire.SiteAnswer, error) {
+	action := markForced("site switchover", a.in.Force)
+	return s.changeSite(a.Context(), a.auditEntry(action, a.in.Reason), func(st failover.State, v failover.View) (failover.State, error) {
+		return failover.SwitchSite(st, v, s.switchoverPolicy(a.in.Force), a.historyReason(a.in.Reason))
 	})
 }
 

@@ -33,6 +33,7 @@ type RemoveMemberRequest struct {
 type SwitchoverRequest struct {
 	To     pgcluster.NodeID `json:"to"`                                // The standby to promote. By default, xpd chooses by free disk space, priority, zone and WAL position.
 	Reason string           `json:"reason" jsonschema:"maxLength=200"` // The reason is recorded in the audit log.
+	Force  bool             `json:"force,omitempty"`                   // If true, the standby may have a full disk, or be unable to archive WAL.
 }
 
 // FailoverRequest forces a failover that can lose acknowledged writes.

@@ -15,6 +15,14 @@ type AddSiteRequest struct {
 	Reason string `json:"reason,omitempty"`
 }
 
+// SwitchSiteRequest swaps the roles of the two sites.
+//
+//openapi:closed
+type SwitchSiteRequest struct {
+	Reason string `json:"reason" jsonschema:"maxLength=200"` // The reason is recorded in the audit log.
+	Force  bool   `json:"force,omitempty"`                   // If true, nodes of the standby site may have full disks, or be unable to archive WAL.
+}
+
 // PromoteSiteRequest makes a standby site active without the other site.
 type PromoteSiteRequest struct {
 	Site   string `json:"site" jsonschema:"required"` // The name of the standby site, as confirmation that writes may be lost.

@@ -81,7 +81,7 @@ func (p *components) assemble(o Options) *Agent {
 		paths: p.paths, state: p.state, publisher: p.publisher, orders: p.orders, dialer: p.dialer, userSettings: p.userSettings,
 		guard: p.guard, conf: p.conf, roles: p.roles, postmaster: p.postmaster, archive: p.archive, server: p.server,
 		adopter: p.adopter, applications: p.makeApplicationChecks(o), log: o.Logger,
-		host: &hostCheck{binDir: p.binaries.dir, owner: p.owner, dialer: p.dialer, publisher: p.publisher},
+		host: &hostCheck{binDir: p.binaries.dir, owner: p.owner, dialer: p.dialer, publisher: p.publisher, settings: p.userSettings},
 	}
 	p.monitor = &monitor{publisher: p.publisher, dialer: p.dialer, postmaster: p.postmaster, log: o.Logger}
 	p.mover = &environmentMover{

@@ -17,17 +17,20 @@ import (
 
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/pgcluster/internal/installed"
+	"github.com/xpd-platform/xpd/pgcluster/internal/pgconf"
 	"github.com/xpd-platform/xpd/pgcluster/internal/userfs"
 )
 
-// hostCheck checks that the host has the locales and libraries that the databases need, and reports the installed
+// hostCheck checks that the host has the locales, libraries and time zones that the databases need, and reports the installed
 // PostgreSQL version. Only the maintainer's loop uses it.
 type hostCheck struct {
 	binDir    func() string
 	owner     userfs.Owner
 	dialer    *dialer
 	publisher *publisher
+	settings  *pgconf.UserSettings
 
+	zones  timeZoneCheck
 	binary os.FileInfo // the postgres binary whose version was last read
 }
 
@@ -90,8 +93,8 @@ SELECT format('%s.%I', collnamespace::regnamespace, collname), coalesce(collcoll
 FROM pg_collation WHERE oid IN (SELECT refobjid FROM pg_depend WHERE refclassid = 'pg_collation'::regclass)`
 )
 
-// checkDatabases inspects the databases that are due, and updates their results in known. It publishes the missing locales and
-// libraries (Report.Lacks) and the changed collations of all databases.
+// checkDatabases inspects the databases that are due, and updates their results in known. It publishes the missing locales,
+// libraries and time zones (Report.Lacks) and the changed collations of all databases.
 func (h *hostCheck) checkDatabases(ctx context.Context, conn *pgx.Conn, known map[database]databaseNeeds) error {
 	rows, err := conn.Query(ctx, databasesSQL)
 	if err != nil {
@@ -115,14 +118,17 @@ func (h *hostCheck) checkDatabases(ctx context.Context, conn *pgx.Conn, known ma
 			errs = append(errs, err)
 		}
 	}
+	errs = append(errs, h.zones.refresh(ctx, conn, h.settings.ClusterConfig().Settings["timezone"]))
 	changed, err := queryStrings(ctx, conn, databaseCollationsSQL)
-	var missing []string
+	missing := slices.Clone(h.zones.missing)
 	for _, n := range known {
 		missing, changed = append(missing, n.missing...), append(changed, n.collations...)
 	}
 	slices.Sort(missing)
 	slices.Sort(changed)
-	h.publisher.publish(func(r *pgcluster.Report) { r.Lacks, r.Collations = slices.Compact(missing), changed })
+	h.publisher.publish(func(r *pgcluster.Report) {
+		r.Lacks, r.Collations, r.LacksLegacyZones = slices.Compact(missing), changed, h.zones.lacksLegacy
+	})
 	return errors.Join(append(errs, err)...)
 }
 

@@ -45,7 +45,12 @@ func TestAgent_reportsHostProblems(t *testing.T) { //nolint:tparallel // they sh
 			CREATE COLLATION aged (provider = icu, locale = 'de', version = '1.0'); CREATE TABLE names (n text COLLATE aged)`)
 		exec(t, n.connectAdmin(), "CREATE DATABASE shop")
 		exec(t, n.connectAdmin(), "UPDATE pg_database SET datcollate = 'xx_XX.UTF-8' WHERE datname = 'shop'")
-		want := []string{"library $libdir/elsewhere (database xpd)", "locale xx_XX.UTF-8 (database shop)", "locale yy_YY.UTF-8 (database xpd)"}
+		exec(t, n.connectAdmin(), `ALTER DATABASE shop SET timezone = 'Asia/Tokyo'; CREATE ROLE ann; ALTER ROLE ann SET timezone = 'Europe/Rome';
+			UPDATE pg_db_role_setting SET setconfig = '{TimeZone=Mars/Olympus}' WHERE setconfig = '{TimeZone=Asia/Tokyo}'`)
+		want := []string{
+			"library $libdir/elsewhere (database xpd)", "locale xx_XX.UTF-8 (database shop)", "locale yy_YY.UTF-8 (database xpd)",
+			"time zone Mars/Olympus (database shop)",
+		}
 		n.awaitReport(strings.Join(want, ", "), func(r pgcluster.Report) bool {
 			return slices.Equal(r.Lacks, want) && slices.Contains(r.Collations, "xpd (collation public.aged)")
 		})

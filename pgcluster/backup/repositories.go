@@ -16,6 +16,7 @@ type repositoryState struct {
 	pgcluster.RepositoryReport
 
 	problem         string            // why the node cannot use the repository
+	overridden      bool              // the problem is errOverridden
 	system          string            // the system identifier of the cluster that the repository belongs to
 	verified        pgcluster.Catalog // the result of the last check of the WAL archive
 	verifyRequested bool              // List has requested a background check of the WAL archive
@@ -38,7 +39,7 @@ func (r *Runner) Status() pgcluster.BackupReport {
 		}
 		out.Repositories[i] = state.RepositoryReport
 		out.Repositories[i].Usable = state.Usable && r.report.Problem == ""
-		out.Problem = cmp.Or(out.Problem, state.problem)
+		out.Problem, out.Overridden = cmp.Or(out.Problem, state.problem), out.Overridden || state.overridden
 		if state.Gap.To.After(out.Gap.To) {
 			out.Gap = state.Gap
 		}
@@ -108,4 +109,27 @@ func (r *Runner) List(ctx context.Context, repository int) (pgcluster.Catalog, e
 		}
 	}
 	return c.backups, nil
+}
+
+// LastRestorable returns the latest time that the WAL in a repository can restore, along the cluster's timeline history. The result
+// is zero if no backup is on that history.
+func (r *Runner) LastRestorable(ctx context.Context, repository int) (time.Time, error) {
+	s, err := r.source(r.currentTool(), repository, "list-"+strconv.Itoa(repository), nil)
+	if err != nil {
+		return time.Time{}, err
+	}
+	c, err := s.tool.List(ctx, repository)
+	if err != nil {
+		return time.Time{}, err
+	}
+	archive, err := s.openArchive(ctx, c.current(), s.live.Lineage)
+	if err != nil {
+		return time.Time{}, err
+	}
+	for _, b := range slices.Backward(c.current().backups) {
+		if s.live.Lineage.Holds(b.End) {
+			return archive.findLastRestorableTime(ctx, b, archive.segment(archive.last).End()), ctx.Err()
+		}
+	}
+	return time.Time{}, nil
 }

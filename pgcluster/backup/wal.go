@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -132,6 +133,10 @@ func (r *Runner) flushWAL(ctx context.Context, s source, primary pgcluster.NodeI
 	defer cancel()
 	var name string
 	err := r.withNode(ctx, primary, func(conn *pgx.Conn) error {
+		var mode string
+		if err := conn.QueryRow(ctx, "SHOW archive_mode").Scan(&mode); err != nil || mode == "off" {
+			return cmp.Or(err, errors.New("WAL archiving is off on the primary, so its latest changes cannot be restored: run pgctl doctor"))
+		}
 		if _, err := conn.Exec(ctx, "SELECT pg_logical_emit_message(true, 'xpd.backup', '')"); err != nil {
 			return err
 		}

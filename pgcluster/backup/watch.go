@@ -140,6 +140,7 @@ func (w *watcher) step(ctx context.Context, g Goal) {
 		w.next, w.nextVerify = time.Now().Add(failedCheckInterval), time.Time{}
 	}
 	r.updateRepository(repo, func(s *repositoryState) {
+		s.overridden = errors.Is(err, errOverridden)
 		if s.Usable = err == nil; s.Usable {
 			s.system, s.Timeline = g.System, newest
 		}
@@ -212,7 +213,9 @@ func (w *watcher) backfillWAL(ctx context.Context, b *backrest, l pgcluster.Line
 	return nil
 }
 
-// checkArchiveOverrides returns an error if ALTER SYSTEM has overridden an archiving setting.
+var errOverridden = errors.New("ALTER SYSTEM has overridden")
+
+// checkArchiveOverrides returns errOverridden if ALTER SYSTEM has overridden an archiving setting.
 func (w *watcher) checkArchiveOverrides(ctx context.Context) error {
 	var setting string
 	_ = w.r.withNode(ctx, w.r.Node, func(conn *pgx.Conn) error { // other checks detect a server that does not respond
@@ -220,7 +223,7 @@ func (w *watcher) checkArchiveOverrides(ctx context.Context) error {
 			AND sourcefile LIKE '%/postgresql.auto.conf'`).Scan(&setting)
 	})
 	if setting != "" {
-		return fmt.Errorf("ALTER SYSTEM has overridden %[1]s, so WAL is not archived to the repository: run ALTER SYSTEM RESET %[1]s", setting)
+		return fmt.Errorf("%w %s, so WAL is not archived to the repository: run ALTER SYSTEM RESET %[2]s", errOverridden, setting)
 	}
 	return nil
 }

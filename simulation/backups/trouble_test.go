@@ -45,7 +45,7 @@ func TestRepository_outageAndDamage(t *testing.T) {
 	testkit.NoError(b.t, os.Chmod(two, 0))
 	b.insertOrders("b")
 	old := b.primary()
-	b.pgctl("switchover", "-y")
+	b.pgctl("switchover", "-y", "--force")
 	left := filepath.Join(b.Dir(), string(old), "pg", "unarchived", "0*")
 	b.await("WAL that was left", func() bool { names, _ := filepath.Glob(left); return len(names) > 0 })
 	testkit.NoError(b.t, os.Chmod(two, 0o750))

@@ -62,6 +62,13 @@ func PrintLosses(b *strings.Builder, c client.Cluster) {
 	}
 }
 
+func describeWrites(c client.Cluster) string {
+	if c.Site.IsStandby() && c.Writes == explain.Writes(nil) {
+		return "this standby site is read-only, and forwards API writes to site " + c.Site.Peer
+	}
+	return "writes are " + c.Writes
+}
+
 // printVerdict writes the cluster's health in one sentence, with the worst problem and its remedy.
 func printVerdict(b *strings.Builder, c client.Cluster) {
 	f, more := worstFinding(c)
@@ -78,11 +85,11 @@ func printVerdict(b *strings.Builder, c client.Cluster) {
 	case f.Code == failover.CodeNoWrites:
 		display.WriteWrapped(b, "  ", "%s", f.Problem)
 	case f.Problem != "" && c.Level == failover.LevelOK:
-		display.WriteWrapped(b, "  ", "%s: writes are %s; %s", f.Severity, c.Writes, FormatProblem(f))
+		display.WriteWrapped(b, "  ", "%s: %s; %s", f.Severity, describeWrites(c), FormatProblem(f))
 	case f.Problem != "":
-		display.WriteWrapped(b, "  ", "%s: writes are %s; %s", strings.ReplaceAll(string(c.Level), "_", " "), c.Writes, FormatProblem(f))
+		display.WriteWrapped(b, "  ", "%s: %s; %s", strings.ReplaceAll(string(c.Level), "_", " "), describeWrites(c), FormatProblem(f))
 	default:
-		display.WriteWrapped(b, "  ", "%s: writes are %s", c.Level, c.Writes)
+		display.WriteWrapped(b, "  ", "%s: %s", c.Level, describeWrites(c))
 	}
 	if f.Do != "" {
 		PrintRemedy(b, f)

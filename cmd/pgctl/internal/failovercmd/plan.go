@@ -20,13 +20,15 @@ import (
 type Plan struct {
 	What string `arg:"" enum:"failover,switchover" help:"Operation to preview: failover or switchover."`
 	Node string `arg:"" optional:"" help:"Node to promote (default: the node that the cluster would choose)."`
+
+	force bool // set by pgctl switchover --force --dry-run
 }
 
 // Run shows what a failover or switchover would do, without changing anything.
 func (c *Plan) Run(ctx context.Context, env *command.Env) error {
 	ctx, cancel := env.WithTimeout(ctx, command.ReadTimeout)
 	defer cancel()
-	plan, err := FetchPlan(ctx, env, failover.Kind(c.What), pgcluster.NodeID(c.Node))
+	plan, err := fetchPlan(ctx, env, failover.Kind(c.What), pgcluster.NodeID(c.Node), c.force)
 	if err != nil {
 		return env.ExplainReadError(err)
 	}
@@ -48,7 +50,18 @@ func (c *Plan) Run(ctx context.Context, env *command.Env) error {
 
 // FetchPlan returns a failover or switchover plan, preferably from a node that is in contact with the Raft leader.
 func FetchPlan(ctx context.Context, e *command.Env, kind failover.Kind, to pgcluster.NodeID) (client.ClusterPlan, error) {
-	first, err := e.Reader.ClusterPlan(ctx, kind, to)
+	return fetchPlan(ctx, e, kind, to, false)
+}
+
+// fetchPlan is like FetchPlan, but returns the plan of a forced switchover if force is true.
+func fetchPlan(ctx context.Context, e *command.Env, kind failover.Kind, to pgcluster.NodeID, force bool) (client.ClusterPlan, error) {
+	fetch := func(ctx context.Context, c *client.Client) (client.ClusterPlan, error) {
+		if force {
+			return c.PlanForcedSwitchover(ctx, to)
+		}
+		return c.ClusterPlan(ctx, kind, to)
+	}
+	first, err := fetch(ctx, e.Reader)
 	if err != nil || first.Confirmed {
 		return first, err
 	}
@@ -57,9 +70,7 @@ func FetchPlan(ctx context.Context, e *command.Env, kind failover.Kind, to pgclu
 		return first, nil //nolint:nilerr // an unconfirmed plan is better than none
 	}
 	for _, m := range now.Members {
-		other, err := command.QueryNode(ctx, e, command.FallbackTimeout, m, func(ctx context.Context, c *client.Client) (client.ClusterPlan, error) {
-			return c.ClusterPlan(ctx, kind, to)
-		})
+		other, err := command.QueryNode(ctx, e, command.FallbackTimeout, m, fetch)
 		if err == nil && other.Confirmed {
 			return other, nil
 		}
@@ -88,6 +99,7 @@ func planText(p client.ClusterPlan) string {
 	if p.After != "" {
 		display.WriteWrapped(&b, "  ", "afterwards: %s", p.After)
 	}
+	b.WriteString(display.FormatWarnings(p.Warnings))
 	b.WriteByte('\n')
 	writePlanNodes(&b, p.Nodes)
 	b.WriteByte('\n')

@@ -1,6 +1,7 @@
 package failovercmd
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -10,6 +11,7 @@ import (
 	"github.com/xpd-platform/xpd/cmd/pgctl/internal/command"
 	"github.com/xpd-platform/xpd/cmd/pgctl/internal/display"
 	"github.com/xpd-platform/xpd/failover"
+	"github.com/xpd-platform/xpd/failover/wire"
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
@@ -18,6 +20,7 @@ type Switchover struct {
 	To     string `placeholder:"NODE" help:"Node to promote (default: the best standby by disk space, priority, zone and replication lag)."`
 	Yes    bool   `short:"y" help:"Skip the confirmation prompt."`
 	DryRun bool   `help:"Show the plan without changing anything, like pgctl plan switchover. Exit codes: 0 possible, 3 unknown, 4 refused."`
+	Force  bool   `help:"Switch over even if the node has a full disk or cannot archive WAL."`
 	command.ReasonFlag
 
 	WaitForTransactions time.Duration `placeholder:"DURATION" help:"Wait up to this long until no transaction has been open for a second. If one remains, change nothing."`
@@ -26,13 +29,13 @@ type Switchover struct {
 // Run asks for confirmation, because writes pause, and then performs the switchover and waits for it to finish.
 func (c *Switchover) Run(ctx context.Context, env *command.Env) error {
 	if c.DryRun {
-		return (&Plan{What: string(failover.KindSwitchover), Node: c.To}).Run(ctx, env)
+		return (&Plan{What: string(failover.KindSwitchover), Node: c.To, force: c.Force}).Run(ctx, env)
 	}
 	if c.WaitForTransactions < 0 {
 		return fmt.Errorf("--wait-for-transactions must not be negative, but is %s", c.WaitForTransactions)
 	}
 	impact := FetchImpact(ctx, env)
-	fmt.Fprint(env.Err, impact.DescribeEmptiedTables())
+	fmt.Fprint(env.Err, c.describeTarget(ctx, env), impact.DescribeEmptiedTables())
 	if c.WaitForTransactions == 0 {
 		fmt.Fprint(env.Err, impact.DescribeTransactions())
 	}
@@ -46,7 +49,7 @@ func (c *Switchover) Run(ctx context.Context, env *command.Env) error {
 	}
 	ctx, cancel := env.WithTimeout(ctx, command.SwitchoverTimeout)
 	defer cancel()
-	op, err := env.Writer.Switchover(ctx, pgcluster.NodeID(c.To), c.Reason)
+	op, err := env.Writer.StartSwitchover(ctx, wire.SwitchoverRequest{To: pgcluster.NodeID(c.To), Reason: c.Reason, Force: c.Force})
 	if err != nil {
 		return command.ExplainChangeError(err)
 	}
@@ -62,6 +65,14 @@ func (c *Switchover) Run(ctx context.Context, env *command.Env) error {
 		return err
 	}
 	return AwaitSoleVoter(ctx, env)
+}
+
+// describeTarget returns the warnings about the node that would be promoted.
+func (c *Switchover) describeTarget(ctx context.Context, env *command.Env) string {
+	ctx, cancel := context.WithTimeout(ctx, min(command.RequestTimeout, cmp.Or(env.Timeout, command.RequestTimeout)))
+	defer cancel()
+	plan, _ := fetchPlan(ctx, env, failover.KindSwitchover, pgcluster.NodeID(c.To), c.Force) // The request itself explains an error.
+	return display.FormatWarnings(plan.Warnings)
 }
 
 // confirm asks for confirmation. --timeout does not limit the wait for the answer.

@@ -15,12 +15,14 @@ import (
 	"github.com/xpd-platform/xpd/cmd/pgctl/internal/exitcode"
 	"github.com/xpd-platform/xpd/cmd/pgctl/internal/failovercmd"
 	"github.com/xpd-platform/xpd/failover"
+	"github.com/xpd-platform/xpd/failover/wire"
 )
 
 type siteSwitchoverCmd struct {
 	To     string `placeholder:"SITE" complete:"" help:"Site to make active. If that site is already active, nothing changes, so a script can safely repeat the command."`
 	Yes    bool   `short:"y" help:"Skip the confirmation prompt."`
 	DryRun bool   `help:"Show the plan without changing anything. Exit codes: 0 possible, 3 unknown, 4 refused."`
+	Force  bool   `help:"Switch over even if nodes of the standby site have full disks or cannot archive WAL."`
 	command.ReasonFlag
 
 	WaitForTransactions time.Duration `placeholder:"DURATION" help:"Wait up to this long until no transaction has been open for a second. If one remains, change nothing."`
@@ -45,7 +47,11 @@ func (c *siteSwitchoverCmd) Run(ctx context.Context, env *command.Env) error {
 	case c.To == s.Name:
 		return env.Print(siteResult{SiteStatus: s}, fmt.Sprintf("site %s is already active; nothing was changed\n", s.Name))
 	}
-	plan, err := active.fetchSitePlan(ctx, active.Reader.PlanSiteSwitchover)
+	fetch := active.Reader.PlanSiteSwitchover
+	if c.Force {
+		fetch = active.Reader.PlanForcedSiteSwitchover
+	}
+	plan, err := active.fetchSitePlan(ctx, fetch)
 	switch {
 	case err != nil:
 		return err
@@ -59,7 +65,7 @@ func (c *siteSwitchoverCmd) Run(ctx context.Context, env *command.Env) error {
 	}
 	ctx, cancel := env.WithTimeout(ctx, command.SwitchoverTimeout)
 	defer cancel()
-	switchover, err := startSiteSwitchover(ctx, active, c.Reason)
+	switchover, err := startSiteSwitchover(ctx, active, wire.SwitchSiteRequest{Reason: c.Reason, Force: c.Force})
 	if err != nil {
 		return err
 	}
@@ -169,7 +175,7 @@ type siteSwitchover struct {
 }
 
 // startSiteSwitchover requests the switchover. If the response is lost, it succeeds without repeating the request.
-func startSiteSwitchover(ctx context.Context, active site, reason string) (*siteSwitchover, error) {
+func startSiteSwitchover(ctx context.Context, active site, request wire.SwitchSiteRequest) (*siteSwitchover, error) {
 	standby, err := active.WithPeerSite(active.status.Site)
 	if err != nil {
 		return nil, err
@@ -180,7 +186,7 @@ func startSiteSwitchover(ctx context.Context, active site, reason string) (*site
 	if err != nil {
 		return nil, active.ExplainReadError(err)
 	}
-	_, err = active.Writer.SwitchSite(ctx, reason)
+	_, err = active.Writer.StartSiteSwitchover(ctx, request)
 	return &siteSwitchover{from: active.Env, to: standby, before: active.status.Site, history: history, requested: time.Now()}, tolerateLostResponse(active.Env, err)
 }
 
