@@ -13,7 +13,11 @@ import (
 // ForceFailover promotes the node to, or the node with the most WAL if to is empty. It accepts data loss: acknowledged
 // writes that only the unreachable nodes have are lost.
 func (c *Client) ForceFailover(ctx context.Context, to pgcluster.NodeID, reason string) (failover.Operation, error) {
-	in := wire.FailoverRequest{To: to, AcceptDataLoss: true, Reason: reason}
+	return c.StartForcedFailover(ctx, wire.FailoverRequest{To: to, AcceptDataLoss: true, Reason: reason})
+}
+
+// StartForcedFailover is like ForceFailover, but accepts all options of the request.
+func (c *Client) StartForcedFailover(ctx context.Context, in wire.FailoverRequest) (failover.Operation, error) {
 	var out wire.OperationAnswer
 	err := c.sendChange(ctx, "failover", http.MethodPost, "/v1/cluster/failover", in, &out)
 	return valueOrZero(out.Operation), err

@@ -50,7 +50,12 @@ func (c *Client) PlanSitePromotion(ctx context.Context) (failover.SitePlan, erro
 
 // PromoteSite starts the forced promotion of the named standby site, which the client must address. Acknowledged writes may be lost.
 func (c *Client) PromoteSite(ctx context.Context, site, reason string) (wire.SiteAnswer, error) {
-	return c.changeSite(ctx, "promote the site", http.MethodPost, sitePath+"/promote", wire.PromoteSiteRequest{Site: site, Reason: reason})
+	return c.StartSitePromotion(ctx, wire.PromoteSiteRequest{Site: site, Reason: reason})
+}
+
+// StartSitePromotion is like PromoteSite, but accepts all options of the request.
+func (c *Client) StartSitePromotion(ctx context.Context, in wire.PromoteSiteRequest) (wire.SiteAnswer, error) {
+	return c.changeSite(ctx, "promote the site", http.MethodPost, sitePath+"/promote", in)
 }
 
 func (c *Client) changeSite(ctx context.Context, action, method, path string, in any) (wire.SiteAnswer, error) {

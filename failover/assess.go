@@ -172,6 +172,9 @@ func (d *assessment) failoverNeeds() explain.Needs {
 // attempts.
 func (d *assessment) operationBlocker() explain.Fact {
 	op := d.s.Op
+	if op.Replay.IsRunning() {
+		return d.describeReplay()
+	}
 	if d.s.isTakingOver() && op.To == "" {
 		return explain.TakingOver{From: d.s.Site.Peer.Name, Floor: d.s.Floor, Forced: d.s.isForcingTakeover()}
 	}

@@ -27,6 +27,7 @@
 //	layers.go      the types that divide the rules into layers
 //	evidence.go    failure detection; cooldown.go delays repeated failovers
 //	choose.go      the choice of the node to promote
+//	replay.go      the replay of archived WAL before a forced promotion
 //	fitness.go     the check of whether a node is fit to be primary
 //	syncset.go     the choice of the synchronous standbys
 //	rejoin.go      how the other nodes follow the primary

@@ -50,6 +50,9 @@ type PlanForced struct {
 	Loss    *DataLoss        `json:"loss,omitempty"`    // The minimum loss. It is absent if no node would be promoted or if the loss is unknown.
 	Unknown string           `json:"unknown,omitempty"` // The reason why the loss is not known yet.
 	Refused string           `json:"refused,omitempty"` // The reason why a forced failover is currently refused.
+
+	MaxReplay time.Duration `json:"max_replay_ns,omitempty"` // With backups, the default limit for replaying the archived WAL first, which can reduce the loss.
+	Warnings  []string      `json:"warnings,omitempty"`      // The other effects of the forced failover.
 }
 
 // WhyNone is the value of PlannedNode.Why if the choice needs no reason.
@@ -95,6 +98,9 @@ func (d *planner) asAssessment() *assessment { return &assessment{d.evaluator} }
 // acknowledged commit, or if a node other than to would be chosen, the plan also predicts ForceFailover.
 func PlanFailover(s State, v View, p Policy, to pgcluster.NodeID) Plan {
 	d := newPlanner(s.clone(), v, p)
+	if d.s.Op != nil {
+		d.s.Op.Replay = nil // A plan cannot predict the archived WAL.
+	}
 	out := Plan{Kind: KindFailover, Asked: to, From: s.Primary.Node, SetAside: -1}
 	switch {
 	case s.IsStandbySite() || s.isTakingOver():
@@ -246,7 +252,10 @@ func walGap(a, b pgcluster.LSN) int64 { return int64(min(max(a, b)-b, 1<<62)) }
 // planForced simulates a forced failover on top of the plan. The argument to is the node that the operator has named, or "".
 // planForced also checks whether the real state s and view v would refuse the request.
 func (d *planner) planForced(s State, v View, to pgcluster.NodeID) *PlanForced {
-	out := &PlanForced{}
+	out := &PlanForced{Warnings: d.warnAboutSubscriptions()}
+	if d.canReplayArchive() {
+		out.MaxReplay = d.p.MaxReplay
+	}
 	_, currentErr := ForceFailover(s, v, d.p, to, "")
 	out.Refused = refusalReason(currentErr)
 	next, err := ForceFailover(d.s, d.v, d.p, to, "")
@@ -257,7 +266,7 @@ func (d *planner) planForced(s State, v View, to pgcluster.NodeID) *PlanForced {
 		return out
 	}
 	later, unknownPosition := d.v.withStartedStandbys(d.expectedRecruits())
-	later.PhaseSince = d.v.Now - max(d.p.Lease, d.p.RecruitWait)
+	later.PhaseSince, next.Op.Replay = d.v.Now-max(d.p.Lease, d.p.RecruitWait), nil
 	if next, _ = Decide(next, later, d.p); next.Op.To == "" {
 		if out.Refused == "" {
 			out.Refused = "no reachable node can be promoted"

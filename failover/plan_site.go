@@ -23,6 +23,8 @@ type SitePlan struct {
 	Reachable  bool      `json:"reachable,omitempty"`  // True if the other site is reachable, and can therefore be fenced.
 	LastCommit time.Time `json:"last_commit,omitzero"` // The time of the last commit that this site has replayed.
 	LostBytes  int64     `json:"lost_bytes,omitempty"` // The WAL that this site is known to lack. The real loss can be larger.
+
+	MaxReplay time.Duration `json:"max_replay_ns,omitempty"` // With backups, the default limit for replaying the archived WAL first.
 }
 
 // PlanSiteSwitchover predicts the outcome of SwitchSite without changing anything.
@@ -104,6 +106,8 @@ func PlanSitePromotion(s State, v View, p Policy) SitePlan {
 	}
 	isStuck := s.isTakingOver() && !s.isForcingTakeover() && s.Op.Phase == PhaseRecruit && v.Now-v.PhaseSince >= p.PromoteWait
 	switch {
+	case s.isForcingTakeover() && s.Op.Replay != nil:
+		out.Warnings = []string{"the promotion is already running, so only the limit of its WAL replay would change"}
 	case !s.IsStandbySite() && !isStuck:
 		out.Refused = fmt.Sprintf("%s is already the active site", s.Site.Name)
 	case s.Site.Removed:
@@ -112,7 +116,10 @@ func PlanSitePromotion(s State, v View, p Policy) SitePlan {
 		out.Refused = "no reachable node of this site has data and may be promoted"
 	default:
 		d.estimateSiteLoss(&out, slices.MaxFunc(candidates, d.compareForTakeover))
-		out.Warnings = slices.Concat(out.Warnings, d.takeoverBlockers(), d.describeSiteFlaws(flawMinor, false))
+		out.Warnings = slices.Concat(out.Warnings, d.takeoverBlockers(), d.describeSiteFlaws(flawMinor, false), d.warnAboutSubscriptions())
+		if d.canReplayArchive() {
+			out.MaxReplay = p.MaxReplay
+		}
 		if peer := v.Site.Report; peer != nil {
 			out.Warnings = append(out.Warnings, warnAboutLostSync(out.To, peer.Copies, s.K()+1)...)
 		}

@@ -1,6 +1,7 @@
 package failover
 
 import (
+	"cmp"
 	"fmt"
 
 	"github.com/xpd-platform/xpd/failover/explain"
@@ -11,11 +12,17 @@ import (
 // to is empty, although that node may be missing acknowledged commits. WAL that only unreachable nodes have is abandoned, and
 // is saved as diverged WAL when those nodes return. It returns a *RefusedError if a lossless failover is possible or the
 // primary may still be working.
+//
+// The standbys first replay archived WAL for up to Policy.MaxReplay. Meanwhile, a repeated request changes that limit.
 func ForceFailover(s State, v View, p Policy, to pgcluster.NodeID, reason string) (State, error) {
 	if err := RefuseIfReleased(s); err != nil {
 		return s, err
 	}
 	d := newRequest(s.clone(), v, p)
+	if d.changesReplay() && s.Op.Forced != nil && s.Op.Forced.To == to {
+		d.limitReplay()
+		return d.s, nil
+	}
 	if refusal := d.refuseForce(to); refusal != "" {
 		return s, &RefusedError{refusal}
 	}
@@ -31,7 +38,7 @@ func ForceFailover(s State, v View, p Policy, to pgcluster.NodeID, reason string
 	if before := d.s.Op.Forced; before != nil {
 		forced.Loss = before.Loss // The earlier forced choice has permanently lowered State.Floor, so its loss remains.
 	}
-	d.s.Op.Forced = &forced
+	d.s.Op.Forced, d.s.Op.Replay = &forced, cmp.Or(d.s.Op.Replay, &Replay{Limit: p.MaxReplay})
 	d.record(Event{
 		At: v.Wall, Epoch: d.s.Op.Epoch, Kind: "data loss accepted", Node: to, From: d.s.Op.From,
 		Reason: reason, Evidence: d.collectEvidence(),

@@ -107,12 +107,18 @@ func SwitchSite(s State, v View, p Policy, reason string) (State, error) {
 
 // PromoteSite makes a standby site active without the consent of the other site, whose latest commits may be lost. It also
 // completes a takeover for which no node has all WAL. It returns a *RefusedError if no node can be promoted.
+//
+// The nodes first replay archived WAL for up to Policy.MaxReplay. Meanwhile, a repeated request changes that limit.
 func PromoteSite(s State, v View, p Policy, reason string) (State, error) {
 	plan := PlanSitePromotion(s, v, p)
 	if plan.Refused != "" {
 		return s, &RefusedError{plan.Refused}
 	}
 	d := newRequest(s.clone(), v, p)
+	if s.isForcingTakeover() {
+		d.limitReplay()
+		return d.s, nil
+	}
 	timeline := d.firstUnusedTimeline()
 	reason = fmt.Sprintf("forced promotion of site %s: %s", s.Site.Name, cmp.Or(reason, defaultReason))
 	if s.IsStandbySite() {
@@ -120,6 +126,7 @@ func PromoteSite(s State, v View, p Policy, reason string) (State, error) {
 		d.s.Site.Unfenced = true
 	}
 	d.s.Site.MinTimeline, d.s.Site.LossBefore = timeline, timeline
+	d.s.Op.Replay = &Replay{Limit: p.MaxReplay}
 	d.record(Event{At: v.Wall, Epoch: d.s.Op.Epoch, Kind: "data loss accepted", Reason: reason, Evidence: plan.Warnings})
 	return d.s, nil
 }

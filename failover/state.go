@@ -253,6 +253,8 @@ type Operation struct {
 	Steps  []PhaseTime   `json:"steps"`
 	// In the repoint phase, true while the pooled endpoints finish their transactions before the primary stops.
 	Draining bool `json:"draining,omitempty"`
+	// In a forced operation, present until the candidates have replayed the newer WAL in the backup repositories.
+	Replay *Replay `json:"replay,omitempty"`
 }
 
 // PhaseTime is the time at which an operation entered a phase, by the clock of the leader at that time.

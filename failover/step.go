@@ -141,7 +141,12 @@ func (d *decision) recruit() {
 	if op.InPlace && (d.v.timeSinceReport(op.From) >= d.p.Silence || d.v.Now-d.v.PhaseSince >= d.p.PromoteWait) {
 		op.InPlace = false // Stop waiting for the old primary alone, and recruit the standbys too.
 	}
+	if d.replayArchive() {
+		d.orderPledges()
+		return
+	}
 	if to, ok := d.chooseOrForce(); ok && (op.Forced != nil || d.v.Now-d.v.PhaseSince >= d.p.promotionBackoff(op.failedPromotions())) {
+		d.orders = slices.DeleteFunc(d.orders, func(o pgcluster.Order) bool { return o.Node == to }) // The order that ends a replay must not race the lead order.
 		d.promoteTo(to)
 		d.promote()
 		return
@@ -149,8 +154,13 @@ func (d *decision) recruit() {
 	if d.s.isTakingOver() && d.v.Now-d.v.PhaseSince >= d.p.PromoteWait {
 		d.recruitAfterCancelledReclones()
 	}
+	d.orderPledges()
+}
+
+// orderPledges sends a recruit order to each node that has yet to pledge, unless the node already gets an order.
+func (d *decision) orderPledges() {
 	for _, m := range d.s.dataMembers() {
-		if !d.takesPartInRecruiting(m.ID) {
+		if !d.takesPartInRecruiting(m.ID) || slices.ContainsFunc(d.orders, func(o pgcluster.Order) bool { return o.Node == m.ID && o.Kind == pgcluster.OrderRecruit }) {
 			continue
 		}
 		if r, ok := d.v.report(m.ID, d.p); ok && d.needsRecruitOrder(r) {
@@ -187,7 +197,7 @@ func (d *snapshot) needsRecruitOrder(r pgcluster.Report) bool {
 // remaining WAL is not needed if the candidate fails.
 func (d *decision) promoteTo(to pgcluster.NodeID) {
 	op := d.s.Op
-	op.To = to
+	op.To, op.Replay = to, nil
 	if least, ok := d.safePosition(d.pledgedReports()); ok {
 		d.s.Floor = maxPosition(d.s.Floor, least)
 	} else if r, ok := d.v.report(to, d.p); ok && r.PositionKnown {
@@ -437,7 +447,15 @@ func (d *decision) openPrimary(r pgcluster.Report) {
 // orderLead orders node id to run as primary. If barrier is true, the node commits the barrier. If open is true, the
 // node accepts clients.
 func (d *draft) orderLead(id pgcluster.NodeID, sync pgcluster.SyncSet, barrier, open bool) {
-	d.order(pgcluster.Order{Node: id, Kind: pgcluster.OrderLead, Sync: sync, SyncSeq: d.s.Sync.Seq, Barrier: barrier, Open: open})
+	o := pgcluster.Order{Node: id, Kind: pgcluster.OrderLead, Sync: sync, SyncSeq: d.s.Sync.Seq, Barrier: barrier, Open: open}
+	if d.s.mayLoseCommits() {
+		last, seen := d.v.Reports[id]
+		if !seen {
+			return // Only a report shows whether the node's release accepts the field.
+		}
+		o.Lossy = last.Report.HoldsSubscriptions
+	}
+	d.order(o)
 }
 
 // record appends e to the history and drops the oldest events beyond maxHistory.

@@ -60,7 +60,8 @@ type Policy struct {
 	MaxReplayLag time.Duration // The maximum replay lag of a switchover target.
 
 	// An operator's request can set the remaining fields for itself.
-	ForceSwitchover bool // True if a switchover may choose a node that has a full disk or cannot archive WAL.
+	ForceSwitchover bool          // True if a switchover may choose a node that has a full disk or cannot archive WAL.
+	MaxReplay       time.Duration // How long a forced failover or promotion replays WAL from the backup repositories. The value 0 skips the replay.
 }
 
 // DefaultPolicy returns the policy for hosts in one region.
@@ -86,6 +87,7 @@ func DefaultPolicy() Policy {
 		MaxGap:      16 << 20,
 
 		MaxReplayLag: 5 * time.Second,
+		MaxReplay:    2 * time.Minute,
 	}
 }
 

@@ -56,7 +56,7 @@ type Order struct {
 
 	SystemID string  `json:"system_id,omitempty"` // all: the cluster's system identifier, checked against the data directory
 	Upstream NodeID  `json:"upstream,omitempty"`  // follow: the node to stream from; stop: the next primary, if known
-	Lineage  Lineage `json:"lineage,omitempty"`   // follow: the upstream's lineage; restore: the copy's lineage
+	Lineage  Lineage `json:"lineage,omitempty"`   // follow: the upstream's lineage; restore: the copy's lineage; recruit: see Replay
 	Reclone  bool    `json:"reclone,omitempty"`   // follow: clone, unless the node has already led or followed this epoch
 	Clone    uint64  `json:"clone,omitempty"`     // follow: the ID of a clone request, which the node executes once; restore: the job ID
 	Discard  bool    `json:"discard,omitempty"`   // follow: delete the existing data before cloning
@@ -70,6 +70,9 @@ type Order struct {
 	Superseded bool `json:"superseded,omitempty"` // follow: the node's data predates a restore, so no diverged WAL is saved
 
 	Forks []Fork `json:"forks,omitempty"` // follow: the promotions that may have lost commits, whose rows the node saves before it rejoins
+
+	Lossy  bool `json:"lossy,omitempty"`  // lead: the node may lack acknowledged commits, so its subscriptions must not resume
+	Replay bool `json:"replay,omitempty"` // recruit: also replay the WAL of Lineage that the backup repositories have
 
 	Upgrade    UpgradeOrder `json:"upgrade,omitzero"`
 	Generation Generation   `json:"generation,omitzero"` // all: which major upgrade or rollback created the current data; zero if none

@@ -90,6 +90,9 @@ type OrderStatus struct {
 
 	Upgrade UpgradeOrder `json:"upgrade,omitzero"` // In an upgrade order, the step of the major upgrade.
 
+	Replay        bool   `json:"replay,omitempty"`         // True for a recruit order that replays the WAL in the backup repositories.
+	ReplayProblem string `json:"replay_problem,omitempty"` // The reason why that replay has ended before the end of the archived WAL.
+
 	Done  bool   `json:"done"`
 	Error string `json:"error,omitempty"` // The error of the last attempt. The agent keeps retrying.
 	Stuck bool   `json:"stuck,omitempty"` // True if attempts have failed with the same error for some time.
@@ -202,6 +205,10 @@ type Report struct {
 	Unlogged       []string    `json:"unlogged,omitempty"`         // The unlogged tables and sequences of a primary whose contents a change of primary would lose.
 
 	LacksLegacyZones bool `json:"lacks_legacy_zones,omitempty"` // True if the host has no time zones such as US/Eastern.
+
+	Subscriptions      []string `json:"subscriptions,omitempty"`       // The subscriptions of all databases.
+	HoldsSubscriptions bool     `json:"holds_subscriptions,omitempty"` // True if the node's xpd can disable subscriptions in a promotion.
+	ReplaysArchive     bool     `json:"replays_archive,omitempty"`     // True if backups are enabled, and the node's xpd can replay their WAL before a promotion.
 
 	CertificateEnds time.Time `json:"certificate_ends,omitzero"` // The expiry of the node's certificate, or of its CA if that is earlier.
 	RunsSince       time.Time `json:"runs_since,omitzero"`       // The time since which xpd has seen PostgreSQL respond, by the node's clock.

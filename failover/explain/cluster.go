@@ -249,6 +249,8 @@ func (ck *checker) blockedWritesRemedy() string {
 		return remedy
 	case Locked:
 		return o.remedy()
+	case Replaying:
+		return o.remedy()
 	case RefusesWrites:
 		if o.Disk {
 			return "free disk space on " + string(o.Node) + "; a standby with enough disk space takes over automatically"

@@ -214,6 +214,20 @@ func (f Forced) String() string {
 	return "data loss is accepted, but no standby is available for promotion"
 }
 
+// Replaying is a forced failover or promotion whose candidates replay the WAL in the backup repositories.
+type Replaying struct {
+	Until   time.Time
+	Command string // The command that started the operation.
+}
+
+func (f Replaying) String() string {
+	return "newer WAL is being replayed from the backup repository, until " + Time(f.Until) + " at the latest"
+}
+
+func (f Replaying) remedy() string {
+	return "wait, because the replay saves acknowledged writes; to promote now without them, run " + f.Command + " --max-replay 0"
+}
+
 // AwaitsBarrier is a new primary whose barrier is not acknowledged yet. The barrier is a small commit that K standbys
 // must confirm before the primary accepts clients.
 type AwaitsBarrier struct {

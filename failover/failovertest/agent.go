@@ -39,7 +39,8 @@ func equalOrders(a, b pgcluster.Order) bool {
 	return a.Kind == b.Kind && a.Stamp == b.Stamp && a.SystemID == b.SystemID && a.Upstream == b.Upstream &&
 		slices.Equal(a.Lineage, b.Lineage) && a.Reclone == b.Reclone && a.Sync.Equal(b.Sync) && a.SyncSeq == b.SyncSeq &&
 		a.Barrier == b.Barrier && a.Open == b.Open && a.Restart == b.Restart && a.Clone == b.Clone && a.Discard == b.Discard && a.Void == b.Void &&
-		a.Upgrade == b.Upgrade && a.Generation == b.Generation && a.Superseded == b.Superseded && a.Site == b.Site
+		a.Upgrade == b.Upgrade && a.Generation == b.Generation && a.Superseded == b.Superseded && a.Site == b.Site &&
+		a.Lossy == b.Lossy && a.Replay == b.Replay
 }
 
 // advanceOrder takes the agent's next step toward its current order.
@@ -138,7 +139,7 @@ func (n *node) recruit() {
 	switch {
 	case n.order.Site.Demote && p.systemID != "" && !p.standby && !p.alive():
 		p.standby, n.recruited = true, 0
-	case p.systemID == "" || n.recruited == n.order.Stamp.Epoch && p.alive() == p.standby:
+	case p.systemID == "" || n.recruited == n.order.Stamp.Epoch && p.alive() == p.standby && (n.done || !p.standby):
 	case p.mayBePrimary():
 		n.fence()
 	case !p.standby:
@@ -153,6 +154,8 @@ func (n *node) recruit() {
 				p.receiver.loseReceiver()
 			}
 		})
+	case p.running() && !n.refusesConnections() && n.order.Replay:
+		n.replayArchive()
 	case p.running() && !n.refusesConnections():
 		n.recordPledge()
 	}

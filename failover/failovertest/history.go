@@ -91,6 +91,7 @@ func (c *cluster) awaitRecovery(done func() bool) {
 
 // world is the part of a running simulation that all sites share.
 type world struct {
+	seed   uint64
 	rng    *rand.Rand
 	now    time.Duration
 	queue  queue
@@ -104,7 +105,7 @@ type world struct {
 }
 
 func newWorld(o Options) *world {
-	return &world{rng: rand.New(rand.NewPCG(o.Seed, 0)), trace: o.Trace, result: Result{Operations: make(map[failover.Kind]int)}}
+	return &world{seed: o.Seed, rng: rand.New(rand.NewPCG(o.Seed, 0)), trace: o.Trace, result: Result{Operations: make(map[failover.Kind]int)}}
 }
 
 // cluster is one simulated Raft group with its hosts.
@@ -153,6 +154,7 @@ func newCluster(w *world, prefix string, o Options) *cluster {
 		byLSN:       map[pgcluster.LSN]*record{},
 		epochStarts: map[uint64]*epochStart{},
 	}
+	c.policy.MaxReplay = 3 * time.Second
 	c.policy.MaxGap = 40 // In the model, an LSN counts records and not bytes.
 	c.faultTime, c.healTime, c.faultGap = faultTime, healTime, 5*time.Second
 	for i := range o.Nodes {

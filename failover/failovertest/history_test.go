@@ -78,7 +78,7 @@ func TestTwoSites(t *testing.T) {
 	}
 	for _, name := range []string{
 		"site handed over", "site switchover abandoned in phase checkpoint", "site switchover abandoned in phase stop", "planned takeover opened",
-		"forced takeover opened", "takeover retried", "site deposed", "site fenced", "relay replaced",
+		"forced takeover opened", "takeover retried", "site deposed", "site fenced", "relay replaced", "archived WAL replayed",
 	} {
 		if r.played >= milestoneSeeds && r.Milestones[name] == 0 {
 			t.Errorf("none of %d histories reached %q", r.played, name)

@@ -200,7 +200,7 @@ func (n *node) writeHeartbeat() {
 func (n *node) orderStatus() pgcluster.OrderStatus {
 	s := pgcluster.OrderStatus{
 		Kind: n.order.Kind, Stamp: n.order.Stamp, Upstream: n.order.Upstream,
-		Timeline: n.order.Lineage.Current(), Reclone: n.order.Reclone, Clone: n.order.Clone, Done: n.done,
+		Timeline: n.order.Lineage.Current(), Reclone: n.order.Reclone, Clone: n.order.Clone, Done: n.done, Replay: n.order.Replay,
 	}
 	if n.order.Kind == pgcluster.OrderFollow {
 		s.Sync = n.order.Sync.Names()
@@ -220,6 +220,7 @@ func (n *node) buildReport() *pgcluster.Report {
 	r.Node, r.Seq, r.SystemID, r.Process, r.Role = n.id, n.seq, p.systemID, p.proc, pgcluster.RoleNone
 	r.Pledged, r.Led, r.Followed, r.Restarted, r.Cloned = n.pledged, n.led, n.followed, n.restarted, n.cloned
 	r.Order, r.Partial = n.orderStatus(), n.partial
+	r.HoldsSubscriptions, r.ReplaysArchive = true, n.c.hasArchive()
 	n.reportPendingSettings(r)
 	reportConfig(n, r)
 	n.reportReplacements(r)

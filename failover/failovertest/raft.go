@@ -163,6 +163,7 @@ func (n *node) runController() {
 		n.c.fail("I5: the cluster entered single-node mode without an operator")
 	}
 	n.c.checkAbsentOrders(next, orders)
+	n.c.checkLossyOrders(next, orders)
 	if unchanged(&n.replica, &next) {
 		n.sendOrders(orders, pgcluster.Stamp{Term: n.leading, Index: n.index})
 		return

@@ -18,11 +18,27 @@ func (s *server) failover(a changeRequest[wire.FailoverRequest]) (wire.Operation
 		return wire.OperationAnswer{}, invalid("accept_data_loss",
 			"must be true, because a forced failover can lose acknowledged writes; a failover without data loss starts automatically")
 	}
+	policy, err := s.replayPolicy(a.in.MaxReplay)
+	if err != nil {
+		return wire.OperationAnswer{}, err
+	}
 	action := actionWithNode("failover with data loss accepted", "to", a.in.To)
 	st, err := s.commitChange(a.Context(), a.auditEntry(action, a.in.Reason), func(st failover.State, v failover.View) (failover.State, error) {
-		return failover.ForceFailover(st, v, s.Policy, a.in.To, a.historyReason(a.in.Reason))
+		return failover.ForceFailover(st, v, policy, a.in.To, a.historyReason(a.in.Reason))
 	})
 	return wire.OperationAnswer{Operation: st.Op}, err
+}
+
+// replayPolicy returns the policy for a request with the given max_replay_seconds.
+func (s *server) replayPolicy(seconds *int32) (failover.Policy, error) {
+	p := s.Policy
+	if seconds != nil {
+		p.MaxReplay = time.Duration(*seconds) * time.Second
+	}
+	if p.MaxReplay < 0 {
+		return p, invalid("max_replay_seconds", "must not be negative")
+	}
+	return p, nil
 }
 
 func (s *server) restart(a changeRequest[wire.RestartRequest]) (wire.OperationAnswer, error) {

@@ -125,11 +125,15 @@ func (s *server) switchSite(a changeRequest[wire.SwitchSiteRequest]) (wire.SiteA
 }
 
 func (s *server) promoteSite(a changeRequest[wire.PromoteSiteRequest]) (wire.SiteAnswer, error) {
+	policy, err := s.replayPolicy(a.in.MaxReplay)
+	if err != nil {
+		return wire.SiteAnswer{}, err
+	}
 	return s.changeSite(a.Context(), a.auditEntry("promote this site", a.in.Reason), func(st failover.State, v failover.View) (failover.State, error) {
 		if st.Site != nil && st.Site.Name != a.in.Site {
 			return st, &failover.RefusedError{Reason: fmt.Sprintf("the request is for site %.40q, but this is site %s", a.in.Site, st.Site.Name)}
 		}
-		return failover.PromoteSite(st, v, s.Policy, a.historyReason(a.in.Reason))
+		return failover.PromoteSite(st, v, policy, a.historyReason(a.in.Reason))
 	})
 }
 

@@ -43,6 +43,10 @@ type FailoverRequest struct {
 	To             pgcluster.NodeID `json:"to"`                                     // The node to promote. The default is the node that has the most WAL.
 	AcceptDataLoss bool             `json:"accept_data_loss" jsonschema:"required"` // The value must be true.
 	Reason         string           `json:"reason" jsonschema:"maxLength=200"`      // The reason is recorded in the audit log.
+
+	// How long the candidates may first replay newer WAL from the backup repository. The default is 120, and 0 skips the replay.
+	// During the replay, a repeated request changes the limit.
+	MaxReplay *int32 `json:"max_replay_seconds,omitempty" jsonschema:"minimum=0"`
 }
 
 // RestartRequest starts a restart of PostgreSQL.

@@ -27,6 +27,10 @@ type SwitchSiteRequest struct {
 type PromoteSiteRequest struct {
 	Site   string `json:"site" jsonschema:"required"` // The name of the standby site, as confirmation that writes may be lost.
 	Reason string `json:"reason,omitempty"`
+
+	// How long the candidates may first replay newer WAL from the backup repository. The default is 120, and 0 skips the replay.
+	// During the replay, a repeated request changes the limit.
+	MaxReplay *int32 `json:"max_replay_seconds,omitempty" jsonschema:"minimum=0"`
 }
 
 // SiteAnswer is the result of a change of the sites.

@@ -287,7 +287,7 @@ func (a *Agent) Submit(ctx context.Context, o pgcluster.Order) error {
 	}
 	a.publisher.publishLocked(func(r *pgcluster.Report) {
 		a.state.get().fillReport(r)
-		r.Order = pgcluster.OrderStatus{Kind: o.Kind, Stamp: o.Stamp, Step: "accepted", Upgrade: o.Upgrade}
+		r.Order = pgcluster.OrderStatus{Kind: o.Kind, Stamp: o.Stamp, Step: "accepted", Upgrade: o.Upgrade, Replay: o.Replay}
 		if o.Kind == pgcluster.OrderFollow {
 			r.Order.Upstream, r.Order.Timeline, r.Order.Reclone, r.Order.Clone = o.Upstream, o.Lineage.Current(), o.Reclone, o.Clone
 			r.Order.Sync = o.Sync.Names()

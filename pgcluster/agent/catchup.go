@@ -61,7 +61,7 @@ func (j *joiner) fetchArchivedWAL(ctx context.Context, o pgcluster.Order, from p
 	segments, err := fetcher.FetchWAL(ctx, o.Lineage, from)
 	if segments > 0 {
 		j.log.InfoContext(ctx, "copied WAL from the backup repository", "from", from, "segments", segments)
-		j.awaitReplayBeyond(ctx, from)
+		j.publisher.awaitReplayBeyond(ctx, from)
 	} else {
 		j.log.WarnContext(ctx, "neither the upstream nor a backup repository provides the next WAL", "from", from, "error", err)
 	}
@@ -70,8 +70,8 @@ func (j *joiner) fetchArchivedWAL(ctx context.Context, o pgcluster.Order, from p
 
 // awaitReplayBeyond waits briefly until the server has found the copied WAL, even if a new order has ended ctx. A recruit order could
 // otherwise take the server's pause between two retries for the end of its WAL.
-func (j *joiner) awaitReplayBeyond(ctx context.Context, from pgcluster.LSN) {
+func (p *publisher) awaitReplayBeyond(ctx context.Context, from pgcluster.LSN) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 500*time.Millisecond)
 	defer cancel()
-	_ = j.publisher.await(ctx, func(r pgcluster.Report) (bool, error) { return r.Replayed > from, nil }) // The WAL may hold no further record.
+	_ = p.await(ctx, func(r pgcluster.Report) (bool, error) { return r.Replayed > from, nil }) // The WAL may hold no further record.
 }

@@ -63,7 +63,7 @@ func (p *components) assemble(o Options) *Agent {
 	}
 	p.recruiter = &recruiter{
 		limits: o.limits, paths: p.paths, data: p.data, wal: p.wal, state: p.state, publisher: p.publisher, work: p.work, conf: p.conf,
-		postmaster: p.postmaster, storage: p.storage, observer: p.observer, server: p.server, log: o.Logger,
+		postmaster: p.postmaster, storage: p.storage, observer: p.observer, server: p.server, backups: o.Backups, log: o.Logger,
 	}
 	p.joiner = &joiner{
 		self: o.Node, binDir: p.binaries.dir, secrets: o.Secrets, paths: p.paths, owner: p.owner, data: p.data, wal: p.wal, state: p.state,

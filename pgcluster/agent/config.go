@@ -187,8 +187,9 @@ func (c *configuration) write() error {
 		return err
 	}
 	stopped, forbids := c.server() == nil, c.userSettings.ForbidsPrograms()
+	hasArchive := c.archiveCommand != "" && c.userSettings.ClusterConfig().Archive == pgcluster.ArchivingOn
 	c.publisher.publish(func(r *pgcluster.Report) {
-		r.Refused, r.ForbidsPrograms = rejected, forbids
+		r.Refused, r.ForbidsPrograms, r.ReplaysArchive = rejected, forbids, hasArchive
 		if stopped { // with a running server, confirmReload sets the version once pending restarts are known
 			r.Config = version
 		}

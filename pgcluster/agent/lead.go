@@ -91,7 +91,7 @@ func (l *leader) lead(ctx context.Context, o pgcluster.Order) error {
 	if err := l.allowStreaming(ctx, epoch); err != nil {
 		return err
 	}
-	if err := l.ensureRoles(ctx); err != nil {
+	if err := l.prepareCatalogs(ctx); err != nil {
 		return err
 	}
 	if err := l.enforceSyncRule(ctx, o.Sync.Names(), o.SyncSeq); err != nil {
@@ -106,6 +106,14 @@ func (l *leader) lead(ctx context.Context, o pgcluster.Order) error {
 		}
 	}
 	return l.setWritable(ctx, epoch, o.Open)
+}
+
+// prepareCatalogs makes the changes that the barrier must cover.
+func (l *leader) prepareCatalogs(ctx context.Context) error {
+	if err := l.ensureRoles(ctx); err != nil {
+		return err
+	}
+	return l.disableHeldSubscriptions(ctx)
 }
 
 // leadFromStopped starts a stopped node. A former primary starts in place, closed to clients. A standby starts
@@ -125,7 +133,7 @@ func (l *leader) leadFromStopped(ctx context.Context, o pgcluster.Order) error {
 			s.Led, s.Recruited, s.Barrier, s.Open = o.Stamp.Epoch, 0, 0, 0
 			// Clients must not read commits that a crash made visible until the barrier proves that they are
 			// replicated.
-			s.Settings = settings{Sync: o.Sync.Names(), Locked: true}
+			s.Settings = settings{Sync: o.Sync.Names(), Locked: true, HoldSubscriptions: o.Lossy || s.Settings.HoldSubscriptions}
 		})
 	case pgcluster.RoleStandby:
 		l.publisher.setStep("starting the standby for promotion")
@@ -185,6 +193,11 @@ func (l *leader) promote(ctx context.Context, o pgcluster.Order) error {
 	}
 	if err := l.storage.wal.ReserveTimelines(max(1, l.publisher.Report().Position.Timeline), o.Site.MinTimeline); err != nil {
 		return err
+	}
+	if o.Lossy {
+		if err := l.holdSubscriptions(ctx); err != nil {
+			return err
+		}
 	}
 	ready := l.isPrepared(names)
 	if !ready {

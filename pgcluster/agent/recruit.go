@@ -34,6 +34,7 @@ type recruiter struct {
 	storage    *storage
 	observer   *observer
 	server     *server
+	backups    Backups
 	log        *slog.Logger
 
 	tampered atomic.Pointer[postmaster.Server] // a server whose upstream was changed manually at some point
@@ -69,6 +70,11 @@ func (rc *recruiter) recruit(ctx context.Context, o pgcluster.Order) error {
 	}
 	if err := rc.awaitEndOfWAL(ctx); err != nil {
 		return err
+	}
+	if o.Replay {
+		if err := rc.replayArchive(ctx, o.Lineage); err != nil {
+			return err
+		}
 	}
 	if err := rc.publishFinalPosition(ctx); err != nil {
 		return err

@@ -40,7 +40,7 @@ type publisher struct {
 func newPublisher(node pgcluster.NodeID, m *metrics) *publisher {
 	return &publisher{
 		metrics: m, probeRequests: make(chan struct{}, 1), changed: make(chan struct{}), lastResponse: time.Now(),
-		report:       pgcluster.Report{Node: node, Process: pgcluster.ProcessStarting, Role: pgcluster.RoleNone},
+		report:       pgcluster.Report{Node: node, Process: pgcluster.ProcessStarting, Role: pgcluster.RoleNone, HoldsSubscriptions: true},
 		isOnlyMember: func() bool { return false },
 	}
 }

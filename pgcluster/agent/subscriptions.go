@@ -2,6 +2,7 @@ package agent
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 
@@ -34,38 +35,62 @@ type subscriptionCheck struct {
 }
 
 // subscription is a row of subscriptionsSQL. Commit is the subscription's own value of synchronous_commit.
-type subscription struct{ Database, Name, Commit string }
+type subscription struct {
+	Database, Name, Commit string
+	MayHaveGap             bool // the subscription is disabled, and has the mark that gapMarkPrefix describes
+}
 
 func (s subscription) String() string { return fmt.Sprintf("%s (database %s)", s.Name, s.Database) }
 
-// subscriptionsSQL lists the subscriptions of all databases, except those of xpd's major upgrades.
-const subscriptionsSQL = `
-SELECT datname::text, subname::text, subsynccommit FROM pg_subscription JOIN pg_database d ON d.oid = subdbid
-WHERE NOT starts_with(subname, '` + rollbackSlotPrefix + `') ORDER BY 1, 2`
+const (
+	// applicationSubscriptionSQL is a condition that excludes the subscriptions of xpd's major upgrades.
+	applicationSubscriptionSQL = `NOT starts_with(subname, '` + rollbackSlotPrefix + `')`
+
+	// subscriptionsSQL lists the subscriptions of all databases.
+	subscriptionsSQL = `
+SELECT datname::text, subname::text, subsynccommit, NOT subenabled AND '` + gapMarkPrefix + `' || s.oid IN (SELECT roname FROM pg_replication_origin)
+FROM pg_subscription s JOIN pg_database d ON d.oid = subdbid WHERE ` + applicationSubscriptionSQL + ` ORDER BY 1, 2`
+)
+
+func listSubscriptions(ctx context.Context, conn *pgx.Conn) ([]subscription, error) {
+	rows, _ := conn.Query(ctx, subscriptionsSQL) // CollectRows returns the error
+	subscriptions, err := pgx.CollectRows(rows, pgx.RowToStructByPos[subscription])
+	if err != nil {
+		return nil, fmt.Errorf("list subscriptions: %w", err)
+	}
+	return subscriptions, nil
+}
 
 // run protects the subscriptions, and reports those that stay at risk. A standby only starts the orphan guard, which is then
 // already running after a promotion.
 func (c *subscriptionCheck) run(ctx context.Context, conn *pgx.Conn, isPrimary bool) error {
-	rows, _ := conn.Query(ctx, subscriptionsSQL) // CollectRows returns the error
-	subscriptions, err := pgx.CollectRows(rows, pgx.RowToStructByPos[subscription])
+	st := c.state.get()
+	isOpen := isPrimary && st.Open != 0 && st.Open == st.Led // the agent writes no WAL before clients may
+	subscriptions, err := listSubscriptions(ctx, conn)
 	if err != nil {
-		return fmt.Errorf("list subscriptions: %w", err)
+		return err
 	}
+	var names []string
+	for _, s := range subscriptions {
+		names = append(names, s.String())
+	}
+	c.publisher.publish(func(r *pgcluster.Report) { r.Subscriptions = names })
 	var findings []finding.Finding
 	if len(subscriptions) > 0 {
+		findings, err = checkHold(ctx, conn)
 		if err := c.ensureGuard(ctx, conn); err != nil {
-			findings = finding.WarnAbout([]string{err.Error()}, codeUnsafeSubscription,
+			findings = append(findings, finding.WarnAbout([]string{err.Error()}, codeUnsafeSubscription,
 				"subscriptions can lose rows if the postmaster is killed, because xpd cannot start the orphan guard",
-				"allow xpd to start processes and to open the files in /proc/PID/fd of PostgreSQL's processes")
+				"allow xpd to start processes and to open the files in /proc/PID/fd of PostgreSQL's processes")...)
 		}
 	}
-	if st := c.state.get(); isPrimary && st.Open != 0 && st.Open == st.Led { // the agent writes no WAL before clients may
+	if isOpen {
 		findings = append(findings, finding.WarnAbout(c.makeSynchronous(ctx, subscriptions), codeUnsafeSubscription,
 			"a failover can lose rows of these subscriptions, because they confirm changes to the publisher before a standby has them",
 			"run ALTER SUBSCRIPTION name SET (synchronous_commit = on); otherwise, compare the tables with the publisher after each failover")...)
 	}
 	c.publisher.publishFindings(findings, codeUnsafeSubscription)
-	return nil
+	return errors.Join(err, c.reportGaps(ctx, conn, subscriptions, isOpen))
 }
 
 // ensureGuard starts the orphan guard for the server of conn, unless the guard is running.

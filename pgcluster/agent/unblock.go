@@ -81,7 +81,7 @@ func (w *replayUnblocker) orderAwaitingReplay() (pgcluster.Order, bool) {
 	if o.Kind == pgcluster.OrderFollow {
 		return o, !r.Receiver.Streaming
 	}
-	return o, !r.Order.Done && (o.Kind == pgcluster.OrderLead || o.Kind == pgcluster.OrderRecruit && r.Order.Step == stepEndOfWAL)
+	return o, !r.Order.Done && (o.Kind == pgcluster.OrderLead || o.Kind == pgcluster.OrderRecruit && (o.Replay || r.Order.Step == stepEndOfWAL))
 }
 
 // replayBlockedSQL is a condition that is true while the startup process, which replays WAL, waits for another session.

@@ -18,6 +18,10 @@ func (f ConfigDir) passfile() string { return f.file("upstream.pgpass") }
 func (f ConfigDir) caCert() string  { return f.file("ca.crt") }
 func (f ConfigDir) ownCert() string { return f.file("node.pem") }
 
+// holdDir returns the directory with an empty file in place of libpqwalreceiver, the library with which the worker of a
+// subscription connects. While the directory is first in dynamic_library_path, each worker exits as it starts.
+func (f ConfigDir) holdDir() string { return f.file("subscriptions-held") }
+
 func (f ConfigDir) file(name string) string { return filepath.Join(string(f), name) }
 
 // Arguments returns the server arguments that locate pg_hba.conf and pg_ident.conf.

@@ -1,6 +1,7 @@
 package pgconf
 
 import (
+	"errors"
 	"fmt"
 	"log/slog"
 	"os"
@@ -27,6 +28,12 @@ func NewFiles(dir ConfigDir, owner userfs.Owner, log *slog.Logger) *Files {
 // Write renders postgresql.conf, pg_hba.conf and pg_ident.conf. s holds the settings that the failover controller
 // determines. ad is the configuration of an existing server that xpd has adopted, or nil.
 func (f *Files) Write(n Node, s Ordered, ad *Adopted) error {
+	if s.HoldSubscriptions {
+		dir := f.dir.holdDir()
+		if err := errors.Join(f.owner.MkdirAll(dir), f.owner.ReplaceUnsynced(filepath.Join(dir, "libpqwalreceiver.so"), nil)); err != nil {
+			return fmt.Errorf("hold back subscriptions: %w", err)
+		}
+	}
 	for path, content := range map[string]string{
 		f.dir.Config(): n.PostgreSQLConf(s),
 		f.dir.hba():    n.HBAConf(s, ad),

@@ -31,6 +31,8 @@ type Ordered struct {
 	Locked   bool             `json:"locked"`   // neither the service role nor applications can log in over TCP
 	Arming   bool             `json:"arming"`   // synchronous replication was just enabled, and some sessions may not wait yet
 
+	HoldSubscriptions bool `json:"hold_subscriptions,omitempty"` // the workers of subscriptions cannot connect to their publishers
+
 	Source      pgcluster.NodeID `json:"source,omitempty"`       // in a standby site, the primary of the active site
 	SourceEpoch uint64           `json:"source_epoch,omitempty"` // the active site's epoch of that primary
 }

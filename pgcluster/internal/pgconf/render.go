@@ -36,6 +36,9 @@ func (n Node) PostgreSQLConf(s Ordered) string {
 	if member.Delay > 0 {
 		settings["recovery_min_apply_delay"] = strconv.FormatInt(member.Delay.Milliseconds(), 10)
 	}
+	if s.HoldSubscriptions {
+		settings["dynamic_library_path"] = n.Dir.holdDir() + ":" + cmp.Or(settings["dynamic_library_path"], "$libdir")
+	}
 	maps.Copy(settings, n.logicalSlotSettings(s))
 	maps.Copy(settings, n.tlsSettings())
 	var b strings.Builder

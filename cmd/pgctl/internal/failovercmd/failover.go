@@ -10,6 +10,7 @@ import (
 	"github.com/xpd-platform/xpd/cmd/pgctl/internal/command"
 	"github.com/xpd-platform/xpd/cmd/pgctl/internal/display"
 	"github.com/xpd-platform/xpd/failover"
+	"github.com/xpd-platform/xpd/failover/wire"
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
@@ -18,6 +19,7 @@ type Failover struct {
 	AcceptDataLoss bool   `help:"Confirm that acknowledged writes may be lost. Required, because lossless failovers are automatic."`
 	To             string `placeholder:"NODE" help:"Node to promote (default: the node with the most WAL)."`
 	Yes            bool   `short:"y" help:"Skip the confirmation prompt."`
+	ReplayFlag
 	command.DryRunFlag
 	command.ReasonFlag
 }
@@ -34,9 +36,9 @@ func (c *Failover) Run(ctx context.Context, env *command.Env) error {
 	if err := c.confirm(ctx, env); err != nil {
 		return err
 	}
-	ctx, cancel := env.WithTimeout(ctx, command.SwitchoverTimeout)
+	ctx, cancel := env.WithTimeout(ctx, c.PromotionTimeout())
 	defer cancel()
-	op, err := env.Writer.ForceFailover(ctx, pgcluster.NodeID(c.To), c.Reason)
+	op, err := env.Writer.StartForcedFailover(ctx, wire.FailoverRequest{To: pgcluster.NodeID(c.To), AcceptDataLoss: true, Reason: c.Reason, MaxReplay: c.ReplaySeconds()})
 	if err != nil {
 		return command.ExplainChangeError(err)
 	}
@@ -51,6 +53,7 @@ func (c *Failover) Run(ctx context.Context, env *command.Env) error {
 	if event.Kind != string(failover.KindFailover) {
 		return fmt.Errorf("the failover did not complete as planned, and ended with the event %q: %s", event.Kind, event.Reason)
 	}
+	fmt.Fprint(env.Err, DescribePromotion(ctx, env))
 	return nil
 }
 
@@ -69,7 +72,7 @@ func (c *Failover) confirm(ctx context.Context, env *command.Env) error {
 	var state strings.Builder
 	display.WriteWrapped(&state, "  ", "writes: %s", now.Writes)
 	if plan, err := FetchPlan(readCtx, env, failover.KindFailover, pgcluster.NodeID(c.To)); err == nil { // The prompt also appears without a plan.
-		writeDataLoss(&state, plan.Plan)
+		writeDataLoss(&state, plan.Plan, c.ReplayFlag)
 	}
 	fmt.Fprint(env.Err, state.String())
 	answer := env.Prompt(ctx, "Acknowledged writes that only unreachable nodes have will be LOST.\n"+
@@ -90,7 +93,7 @@ func (c *Failover) preview(ctx context.Context, env *command.Env) error {
 		return env.ExplainReadError(err)
 	}
 	var loss strings.Builder
-	writeDataLoss(&loss, plan.Plan)
+	writeDataLoss(&loss, plan.Plan, c.ReplayFlag)
 	fmt.Fprint(env.Err, loss.String())
 	return env.DryRun(ctx, "force a failover, which may lose acknowledged writes", command.RequireDataNode(to))
 }

@@ -92,7 +92,7 @@ func planText(p client.ClusterPlan) string {
 	if p.Quorum > 0 && p.To != p.From {
 		display.WriteWrapped(&b, "  ", "nodes that would accept the new epoch: %s; %s", display.OrNone(explain.List(p.Recruits)), describeQuorum(p.Plan))
 	}
-	writeDataLoss(&b, p.Plan)
+	writeDataLoss(&b, p.Plan, ReplayFlag{})
 	if p.Sync != "" {
 		display.WriteWrapped(&b, "  ", "initial sync set of %s: %s", p.To, p.Sync)
 	}
@@ -135,7 +135,7 @@ func describeQuorum(p failover.Plan) string {
 
 // writeDataLoss describes the data that the plan, or a forced failover (p.Forced), would lose. p.SetAside is the size of
 // the WAL that would diverge, and Forced.Lacks describes the data that the promoted node would be missing.
-func writeDataLoss(b *strings.Builder, p failover.Plan) {
+func writeDataLoss(b *strings.Builder, p failover.Plan, replay ReplayFlag) {
 	forced := p.Forced
 	targetLosesData := forced != nil && forced.Loss != nil && forced.To == p.To
 	switch {
@@ -159,6 +159,9 @@ func writeDataLoss(b *strings.Builder, p failover.Plan) {
 		display.WriteWrapped(b, "  ", "%s would promote %s: %s", command, forced.To, forced.Lacks())
 	case forced.Refused != "":
 		display.WriteWrapped(b, "  ", "%s is refused: %s", command, forced.Refused)
+	}
+	if forced.To != "" {
+		b.WriteString(replay.DescribeReplay(forced.MaxReplay) + display.FormatWarnings(forced.Warnings))
 	}
 }
 

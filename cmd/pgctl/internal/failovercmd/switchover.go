@@ -99,12 +99,18 @@ func AwaitOperation(ctx context.Context, env *command.Env, op failover.Operation
 	defer tick.Stop()
 	p := display.NewProgress(env.Err)
 	defer p.End()
+	announcedReplay := false
 	for {
 		now, err := env.Reader.Cluster(ctx)
 		switch {
 		case err != nil: // The client retries until ctx ends, which is handled below.
 		case now.Op != nil && now.Op.ID == op.ID:
 			p.ShowSteps(op, now.Op.Steps)
+			if now.Op.Replay.IsRunning() && !announcedReplay {
+				announcedReplay = true
+				p.End()
+				fmt.Fprintln(env.Err, DescribeRunningReplay(now.Op.Replay))
+			}
 		default:
 			// Either the operation is over, or the responding node has not learned of it yet.
 			events, err := env.Reader.ClusterHistory(ctx, command.RecentEvents)

@@ -10,13 +10,16 @@ import (
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/cmd/pgctl/internal/command"
 	"github.com/xpd-platform/xpd/cmd/pgctl/internal/display"
+	"github.com/xpd-platform/xpd/cmd/pgctl/internal/failovercmd"
 	"github.com/xpd-platform/xpd/failover"
+	"github.com/xpd-platform/xpd/failover/wire"
 )
 
 type sitePromoteCmd struct {
 	To     string `placeholder:"SITE" complete:"" help:"Site to promote. If that site is already active, nothing changes, so a script can safely repeat the command."`
 	Yes    bool   `short:"y" help:"Skip the confirmation prompt."`
 	DryRun bool   `help:"Show what may be lost without changing anything. Exit codes: 0 possible, 3 unknown, 4 refused."`
+	failovercmd.ReplayFlag
 	command.ReasonFlag
 }
 
@@ -44,21 +47,22 @@ func (c *sitePromoteCmd) Run(ctx context.Context, env *command.Env) error {
 	case err != nil:
 		return err
 	case c.DryRun:
-		return standby.showSitePlan("forced promotion", plan)
+		return standby.showSitePlan("forced promotion", plan, c.DescribeReplay(plan.MaxReplay))
 	case plan.Refused != "":
 		return command.ExplainRefusal(plan.Refused)
 	}
-	fmt.Fprint(env.Err, display.FormatWarnings(plan.Warnings))
+	fmt.Fprint(env.Err, display.FormatWarnings(plan.Warnings), c.DescribeReplay(plan.MaxReplay))
 	if !c.Yes && plan.From != env.Prompt(ctx, "Acknowledged writes that have not reached site %s will be LOST.\n"+
 		"To continue, type the name of the site that you are abandoning, %s.\nName of the site: ", plan.To, plan.From) {
 		return command.ErrAborted
 	}
-	ctx, cancel := env.WithTimeout(ctx, command.SwitchoverTimeout)
+	ctx, cancel := env.WithTimeout(ctx, c.PromotionTimeout())
 	defer cancel()
 	now, err := c.promote(ctx, standby.Env, plan.To)
 	if err != nil {
 		return err
 	}
+	fmt.Fprint(env.Err, failovercmd.DescribePromotion(ctx, standby.Env))
 	return env.Print(siteResult{now.Site, true}, promotionText(now))
 }
 
@@ -66,7 +70,7 @@ func (c *sitePromoteCmd) Run(ctx context.Context, env *command.Env) error {
 func (c *sitePromoteCmd) promote(ctx context.Context, env *command.Env, name string) (client.Cluster, error) {
 	requestCtx, cancel := context.WithTimeout(ctx, command.ChangeTimeout)
 	defer cancel()
-	_, err := env.Writer.PromoteSite(requestCtx, name, c.Reason)
+	_, err := env.Writer.StartSitePromotion(requestCtx, wire.PromoteSiteRequest{Site: name, Reason: c.Reason, MaxReplay: c.ReplaySeconds()})
 	if err := tolerateLostResponse(env, err); err != nil {
 		return client.Cluster{}, err
 	}

@@ -56,7 +56,7 @@ func (c *siteSwitchoverCmd) Run(ctx context.Context, env *command.Env) error {
 	case err != nil:
 		return err
 	case c.DryRun:
-		return active.showSitePlan("site switchover", plan)
+		return active.showSitePlan("site switchover", plan, "")
 	case plan.Refused != "":
 		return command.ExplainRefusal(plan.Refused)
 	}
@@ -107,8 +107,8 @@ func (s site) fetchSitePlan(ctx context.Context, fetch func(context.Context) (fa
 	return plan, nil
 }
 
-// showSitePlan prints the plan for --dry-run, and returns the same exit codes as pgctl plan.
-func (s site) showSitePlan(action string, plan failover.SitePlan) error {
+// showSitePlan prints the plan and the note for --dry-run, and returns the same exit codes as pgctl plan.
+func (s site) showSitePlan(action string, plan failover.SitePlan, note string) error {
 	var b strings.Builder
 	var exit error
 	if plan.Refused != "" {
@@ -117,7 +117,7 @@ func (s site) showSitePlan(action string, plan failover.SitePlan) error {
 	} else {
 		display.WriteWrapped(&b, "  ", "%s: site %s would take over from site %s", action, plan.To, plan.From)
 	}
-	b.WriteString(display.FormatWarnings(plan.Warnings))
+	b.WriteString(display.FormatWarnings(plan.Warnings) + note)
 	if s.status.Confirmed {
 		display.WriteWrapped(&b, "  ", "this plan uses the cluster state that %s reports; nothing was changed", s.status.SeenBy)
 	} else {
@@ -161,6 +161,9 @@ func describeSitePhase(now client.Cluster) string {
 	}
 	if now.Op == nil {
 		return fmt.Sprintf("site %s: writes are %s", now.Site.Name, now.Writes)
+	}
+	if now.Op.Replay.IsRunning() {
+		return failovercmd.DescribeRunningReplay(now.Op.Replay)
 	}
 	return strings.TrimSpace(fmt.Sprintf("site %s: %s %s", now.Site.Name, now.Op.Phase, now.Op.To))
 }

@@ -104,3 +104,8 @@ func (b *backups) Clone(ctx context.Context, data string, l pgcluster.Lineage, p
 func (b *backups) FetchWAL(ctx context.Context, l pgcluster.Lineage, from pgcluster.LSN) (int, error) {
 	return b.runner.FetchWAL(ctx, l, from)
 }
+
+// FetchNewerWAL lets a standby replay the archived WAL before a forced promotion.
+func (b *backups) FetchNewerWAL(ctx context.Context, l pgcluster.Lineage, from pgcluster.LSN, copied func(upTo, end pgcluster.LSN) error) error {
+	return b.runner.FetchNewerWAL(ctx, l, from, copied)
+}
