@@ -59,7 +59,7 @@ func (n *node) replayArchive() {
 func (c *cluster) checkLossyOrders(s failover.State, orders []pgcluster.Order) {
 	isLossy := isForcingTakeover(s) || s.Op != nil && (s.Op.Kind == failover.KindRestore || s.Op.Forced != nil && s.Op.Forced.Loss != nil)
 	for _, o := range orders {
-		if o.Kind == pgcluster.OrderLead && o.Lossy != isLossy {
+		if o.Kind == pgcluster.OrderLead && o.Lossy != (isLossy && o.Stamp.Epoch == s.Op.Epoch) {
 			c.fail("the lead order of %s in epoch %d has lossy = %t in the state %s", o.Node, o.Stamp.Epoch, o.Lossy, describeState(s))
 		}
 	}

@@ -81,15 +81,15 @@ func TestSwitchover_toSiteThatDoesNotArchive(t *testing.T) { //nolint:parallelte
 
 // subscribe makes n1 subscribe to the table t of a new cluster, and returns that cluster.
 func (b bed) subscribe() (publisher bed) {
-	publisher = bed{t: b.t, Cluster: clustertest.Start(b.t, localcluster.Options{Nodes: 1, Settings: []string{"wal_level=logical"}}, "")}
+	publisher = bed{t: b.t, Cluster: clustertest.Start(b.t, localcluster.Options{Nodes: 1, SingleNode: true, Settings: []string{"wal_level=logical"}}, "")}
 	publisher.expectQuery("n1", "CREATE TABLE public.t (id int PRIMARY KEY); CREATE PUBLICATION feed FOR TABLE public.t", "")
 	conn, err := publisher.Admin(b.t.Context(), "n1")
 	testkit.NoError(b.t, err)
 	defer conn.Close(b.t.Context())
 	c := conn.Config()
 	b.expectQuery("n1", "CREATE TABLE public.t (id int PRIMARY KEY)", "")
-	b.expectQuery("n1", fmt.Sprintf("CREATE SUBSCRIPTION feed CONNECTION 'host=%s port=%d user=%s password=%s dbname=%s' PUBLICATION feed WITH (copy_data = false)",
-		c.Host, c.Port, c.User, c.Password, c.Database), "")
+	b.expectQuery("n1", fmt.Sprintf("CREATE SUBSCRIPTION feed CONNECTION 'host=%s port=%d user=%s dbname=%s' PUBLICATION feed WITH (copy_data = false)",
+		c.Host, c.Port, c.User, c.Database), "")
 	b.awaitQuery([]pgcluster.NodeID{"n2"}, "SELECT count(*) FROM pg_subscription", "1")
 	return publisher
 }
@@ -134,16 +134,16 @@ func TestPromotion_replaysRepositoryAndDisablesSubscription(t *testing.T) { //no
 
 func TestTakeoverOfSecondNode_replaysRepositoryAndDisablesSubscription(t *testing.T) { //nolint:paralleltest // see above
 	faulttest.Slow(t)
-	b := bed{t: t, Cluster: clustertest.Start(t, localcluster.Options{Nodes: 1, Secure: true}, "backup-passphrase = 0123456789abcdef0123456789abcdef\n")}
+	b := bed{t: t, Cluster: clustertest.Start(t, localcluster.Options{Nodes: 1, SingleNode: true, Secure: true}, "backup-passphrase = 0123456789abcdef0123456789abcdef\n")}
 	_, err := b.AddNode(t.Context(), localcluster.Newcomer{})
 	testkit.NoError(t, err)
 	b.awaitHealthy()
 	b.archiveInEast()
 	b.missRows(b.subscribe())
-	testkit.NoError(t, b.Recover(t.Context(), "n2"))
+	testkit.NoError(t, b.Recover(t.Context(), "n2", b.Members()...))
 	testkit.NoError(t, b.StartNode("n2"))
-	b.awaitOutput(east, "plan failover", "would promote n2")
-	b.expectOutput(east, "failover --accept-data-loss --yes", "was replayed from the backup repository", "these subscriptions are disabled")
+	b.awaitOutput(east, "plan failover", "--accept-data-loss would promote n2")
+	b.expectOutput(east, "failover --accept-data-loss --yes --timeout 15s", "was replayed from the backup repository", "these subscriptions are disabled")
 	b.expectQuery("n2", "SELECT subenabled FROM pg_subscription", "f")
 	b.expectQuery("n2", countRows, "50")
 }
