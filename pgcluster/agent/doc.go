@@ -34,7 +34,7 @@
 //
 //	data/      PGDATA
 //	conf/      postgresql.conf, pg_hba.conf, pg_ident.conf, upstream.pgpass, environment.json,
-//	           and ca.crt and node.pem, which are copied from [Options].TLS;
+//	           and ca.crt and node.pem, which are copied from [Options].TLS, and subscriptions-held/;
 //	           outside PGDATA, so that pg_rewind and pg_basebackup leave them alone
 //	run/       the local socket; any user who can enter this directory is trusted
 //	old/       the socket of the isolated server from which lost writes are saved

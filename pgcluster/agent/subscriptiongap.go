@@ -75,7 +75,7 @@ func warnAboutGaps(subscriptions []subscription) []finding.Finding {
 	return finding.WarnAbout(names, finding.CodeSubscriptionGap,
 		"these subscriptions are disabled, because a forced promotion or a restore may have lost rows that the publisher will not send again",
 		"drop each subscription, empty its tables and create the subscription again; "+
-			"or make the tables equal to the publisher's, then run ALTER SUBSCRIPTION name ENABLE")
+			"or, if no rows are missing or you have added them, run ALTER SUBSCRIPTION name ENABLE")
 }
 
 // reportGaps publishes the marked subscriptions of an open primary, and drops the marks that no longer apply.

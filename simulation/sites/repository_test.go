@@ -140,7 +140,7 @@ func TestTakeoverOfSecondNode_replaysRepositoryAndDisablesSubscription(t *testin
 	b.awaitHealthy()
 	b.archiveInEast()
 	b.missRows(b.subscribe())
-	testkit.NoError(t, b.Recover(t.Context(), "n2", b.Members()...))
+	testkit.NoError(t, b.Recover(t.Context(), "n2", b.Members()[1]))
 	testkit.NoError(t, b.StartNode("n2"))
 	b.awaitOutput(east, "plan failover", "--accept-data-loss would promote n2")
 	b.expectOutput(east, "failover --accept-data-loss --yes --timeout 15s", "was replayed from the backup repository", "these subscriptions are disabled")
