@@ -143,7 +143,7 @@ func TestTakeoverOfSecondNode_replaysRepositoryAndDisablesSubscription(t *testin
 	testkit.NoError(t, b.Recover(t.Context(), "n2", b.Members()[1]))
 	testkit.NoError(t, b.StartNode("n2"))
 	b.awaitOutput(east, "plan failover", "--accept-data-loss would promote n2")
-	b.expectOutput(east, "failover --accept-data-loss --yes --timeout 15s", "was replayed from the backup repository", "these subscriptions are disabled")
+	b.expectOutput(east, "failover --accept-data-loss --yes", "was replayed from the backup repository", "these subscriptions are disabled")
 	b.expectQuery("n2", "SELECT subenabled FROM pg_subscription", "f")
 	b.expectQuery("n2", countRows, "50")
 }
