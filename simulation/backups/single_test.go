@@ -35,6 +35,7 @@ func TestSingleNode(t *testing.T) {
 		_, err = c.Sinks().Add(ctx, pipeline.Addition{Sink: pipeline.Sink{Name: name, To: t.TempDir()}})
 		testkit.NoError(t, err)
 	}
+	b.sql("CREATE SUBSCRIPTION feed CONNECTION 'host=/nonexistent' PUBLICATION feed WITH (connect = false)", "ALTER SUBSCRIPTION feed ENABLE")
 	at := b.awaitNextSecond()
 	testkit.NoError(t, c.Links().End(ctx, key, links[1].ID))
 	_, err := c.Sinks().Remove(ctx, "lake")
@@ -44,6 +45,9 @@ func TestSingleNode(t *testing.T) {
 	b.ready()
 	if n := queryNode[int](b, "n1", "SELECT count(*) FROM kept"); n != 1 {
 		t.Errorf("the restored table has %d rows, want 1", n)
+	}
+	if b.awaitFinding("XPD-D119", true); queryNode[bool](b, "n1", "SELECT subenabled FROM pg_subscription") {
+		t.Error("the subscription has resumed after the restore")
 	}
 	b.await("new exposure epoch, which makes SDKs send the lost exposures again", func() bool {
 		return queryNode[bool](b, "n1", "SELECT epoch <> 0 FROM erasure_state")
