@@ -13,6 +13,9 @@ import (
 // A publisher never sends a confirmed transaction again. A new primary that may lack acknowledged commits therefore holds back the
 // workers of all subscriptions, disables the subscriptions, and marks them. See docs/internals/decisions/subscriptions.md.
 
+// codeSubscriptionGap means that xpd has disabled subscriptions whose rows a promotion or a restore may have lost.
+const codeSubscriptionGap finding.Code = "XPD-D119"
+
 const (
 	// gapMarkPrefix, followed by a subscription's OID, names the replication origin that marks the subscription. An origin is only a row
 	// in a shared catalog, so the mark commits together with the disabling, and reaches the standbys of both sites.
@@ -61,7 +64,7 @@ func (l *leader) disableHeldSubscriptions(ctx context.Context) error {
 	if len(subscriptions) > 0 {
 		l.log.WarnContext(ctx, "disabled the subscriptions, because this node may lack rows that their publishers will not send again", "subscriptions", subscriptions)
 	}
-	l.publisher.publishFindings(warnAboutGaps(subscriptions), finding.CodeSubscriptionGap)
+	l.publisher.publishFindings(warnAboutGaps(subscriptions), codeSubscriptionGap)
 	return l.conf.apply(func(s *settings) { s.HoldSubscriptions = false })
 }
 
@@ -72,7 +75,7 @@ func warnAboutGaps(subscriptions []subscription) []finding.Finding {
 			names = append(names, s.String())
 		}
 	}
-	return finding.WarnAbout(names, finding.CodeSubscriptionGap,
+	return finding.WarnAbout(names, codeSubscriptionGap,
 		"these subscriptions are disabled, because a forced promotion or a restore may have lost rows that the publisher will not send again",
 		"drop each subscription, empty its tables and create the subscription again; "+
 			"or, if no rows are missing or you have added them, run ALTER SUBSCRIPTION name ENABLE")
@@ -81,12 +84,12 @@ func warnAboutGaps(subscriptions []subscription) []finding.Finding {
 // reportGaps publishes the marked subscriptions of an open primary, and drops the marks that no longer apply.
 func (c *subscriptionCheck) reportGaps(ctx context.Context, conn *pgx.Conn, subscriptions []subscription, isOpen bool) error {
 	if c.publisher.Report().Role != pgcluster.RolePrimary {
-		c.publisher.publishFindings(nil, finding.CodeSubscriptionGap)
+		c.publisher.publishFindings(nil, codeSubscriptionGap)
 	}
 	if !isOpen {
 		return nil
 	}
-	c.publisher.publishFindings(warnAboutGaps(subscriptions), finding.CodeSubscriptionGap)
+	c.publisher.publishFindings(warnAboutGaps(subscriptions), codeSubscriptionGap)
 	if _, err := conn.Exec(ctx, dropGapMarksSQL); err != nil {
 		return fmt.Errorf("drop the marks of resumed subscriptions: %w", err)
 	}

@@ -38,19 +38,6 @@ func (b bed) archiveInEast() {
 	b.awaitOutput(east, "backup list", "to now")
 }
 
-// expectText runs a pgctl command once, and checks that its output contains each of want.
-func (b bed) expectText(site, args string, want ...string) {
-	b.t.Helper()
-	out := b.tryPgctl(site, args)
-	b.t.Logf("%s$ pgctl %s\n%s", site, args, out)
-	out = strings.Join(strings.Fields(out), " ")
-	for _, text := range want {
-		if !strings.Contains(out, text) {
-			b.t.Fatalf("the output lacks %q", text)
-		}
-	}
-}
-
 // archiveWAL waits until the repository has all WAL of the primary.
 func (b bed) archiveWAL(primary pgcluster.NodeID) {
 	file := b.query(primary, "SELECT pg_walfile_name(pg_switch_wal() - 1)")
@@ -64,19 +51,19 @@ func TestSwitchover_toSiteThatDoesNotArchive(t *testing.T) { //nolint:parallelte
 	b.awaitHealthy()
 	b.awaitOutput(west, "status", "this standby site is read-only")
 	b.awaitOutput(east, "site switchover --dry-run", "refused: site west is not ready: on n2, WAL archiving is off")
-	b.expectText(east, "site switchover --yes", "--force", "FAILED")
-	b.expectText(east, "site switchover --yes --force", "warning: on n2, WAL archiving is off", "site west is active")
+	b.expectOutput(east, "site switchover --yes", "--force", "FAILED")
+	b.expectOutput(east, "site switchover --yes --force", "warning: on n2, WAL archiving is off", "site west is active")
 
 	b.awaitOutput(west, "doctor", "XPD-D041")
 	for _, site := range []string{west, east} {
 		b.await("the restorable period ends", func() bool { return !strings.Contains(b.tryPgctl(site, "backup list"), "to now") })
-		b.expectText(site, "backup list", "restorable period:", "FAILED")
+		b.expectOutput(site, "backup list", "restorable period:", "FAILED")
 	}
 	b.awaitOutput(west, "backup list", "XPD-D118 critical n2")
-	b.expectText(west, "restore --latest --to /nonexistent --dry-run", "WAL archiving is off on the primary")
+	b.expectOutput(west, "restore --latest --to /nonexistent --dry-run", "WAL archiving is off on the primary")
 	b.pgctl(west, "restart --all --yes")
 	b.await("a new backup opens a new period", func() bool { return !strings.Contains(b.tryPgctl(west, "backup list"), "FAILED") })
-	b.expectText(west, "backup list", "to now")
+	b.expectOutput(west, "backup list", "to now")
 }
 
 // subscribe makes n1 subscribe to the table t of a new cluster, and returns that cluster.
@@ -118,8 +105,8 @@ func TestPromotion_replaysRepositoryAndDisablesSubscription(t *testing.T) { //no
 	b.missRows(b.subscribe())
 	testkit.NoError(t, b.StartNode("n2"))
 	b.awaitOutput(west, "site promote --dry-run", "would be disabled")
-	b.expectText(west, "site promote --dry-run", "replays any newer WAL in the backup repository for up to 2m")
-	b.expectText(west, "site promote --yes", "was replayed from the backup repository", "these subscriptions are disabled", "feed (database", "site west is active")
+	b.expectOutput(west, "site promote --dry-run", "replays any newer WAL in the backup repository for up to 2m")
+	b.expectOutput(west, "site promote --yes", "was replayed from the backup repository", "these subscriptions are disabled", "feed (database", "site west is active")
 	b.expectQuery("n2", "SELECT subenabled FROM pg_subscription", "f")
 	b.expectQuery("n2", countRows, "50")
 
@@ -143,7 +130,7 @@ func TestTakeoverOfSecondNode_replaysRepositoryAndDisablesSubscription(t *testin
 	testkit.NoError(t, b.Recover(t.Context(), "n2", b.Members()[1]))
 	testkit.NoError(t, b.StartNode("n2"))
 	b.awaitOutput(east, "plan failover", "--accept-data-loss would promote n2")
-	b.expectText(east, "failover --accept-data-loss --yes", "was replayed from the backup repository", "these subscriptions are disabled")
+	b.expectOutput(east, "failover --accept-data-loss --yes", "was replayed from the backup repository", "these subscriptions are disabled")
 	b.expectQuery("n2", "SELECT subenabled FROM pg_subscription", "f")
 	b.expectQuery("n2", countRows, "50")
 }

@@ -12,8 +12,10 @@ import (
 	"github.com/xpd-platform/xpd/cmd/pgctl/internal/display"
 	"github.com/xpd-platform/xpd/failover"
 	"github.com/xpd-platform/xpd/failover/explain"
-	"github.com/xpd-platform/xpd/internal/finding"
 )
+
+// subscriptionsDisabled is the code of the finding with which the new primary's agent names the subscriptions that it has disabled.
+const subscriptionsDisabled = "XPD-D119"
 
 // ReplayFlag is the flag of the commands that promote a node although it may lack acknowledged writes.
 type ReplayFlag struct {
@@ -76,7 +78,7 @@ func DescribePromotion(ctx context.Context, env *command.Env) string {
 	}
 	now, _ := env.Reader.Cluster(ctx)
 	for _, f := range now.Findings {
-		if f.Code == finding.CodeSubscriptionGap && f.Node == now.Primary {
+		if f.Code == subscriptionsDisabled && f.Node == now.Primary {
 			display.WriteWrapped(&b, "  ", "WARNING: %s", f.Problem)
 			clustertext.PrintRemedy(&b, f)
 		}
