@@ -27,7 +27,7 @@ const (
 	joinRunSQL = `
 JOIN run r ON r.id = w.run_id JOIN experiment x ON x.id = r.experiment_id LEFT JOIN unit u ON u.key = w.unit_key`
 	joinAssignmentSQL = joinRunSQL + `
-LEFT JOIN LATERAL (SELECT treatment, version FROM assignment WHERE unit_key = w.unit_key AND run_id = w.run_id LIMIT 1) a ON true
+LEFT JOIN LATERAL (SELECT treatment, version FROM assignment WHERE unit_key = w.assignment_key AND run_id = w.run_id LIMIT 1) a ON true
 LEFT JOIN treatment t ON t.experiment_id = x.id AND t.no = a.treatment
 LEFT JOIN experiment_version v ON v.experiment_id = x.id AND v.version = a.version`
 )
@@ -58,20 +58,21 @@ WHERE lost(w) AND w.unit_key <> w.person ORDER BY w.person`
 const extractAssignmentsSQL = `
 SELECT u.key, NULL, w.assigned_at, jsonb_build_object(` + unitSQL + `, ` + assignmentSQL + `,
 	'assigned_at', w.assigned_at, 'attributes', w.attributes, 'is_imported', w.imported_at IS NOT NULL)
-FROM assignment w` + joinAssignmentSQL + `
-WHERE lost(w) ORDER BY w.assigned_at`
+FROM (SELECT *, unit_key AS assignment_key FROM assignment w WHERE lost(w)) w` + joinAssignmentSQL + `
+ORDER BY w.assigned_at`
 
 const extractConflictsSQL = `
 SELECT u.key, NULL, '-infinity', jsonb_build_object(` + unitSQL + `, ` + runSQL + `, 'overridden', w.overridden, 'imported_at', w.imported_at)
 FROM assignment_conflict w` + joinRunSQL + `
 WHERE lost(w)`
 
+// An exposure is saved under the ID that the application has named, whose history the variance reduction reads.
 const extractExposuresSQL = `
 SELECT u.key, NULL, w.at, jsonb_build_object(` + unitSQL + `, ` + assignmentSQL + `, 'exposed_at', w.at)
 FROM (
-	SELECT unit_key, run_id, exposed_at AS at FROM exposure w WHERE lost(w)
+	SELECT coalesce(reported_key, unit_key) AS unit_key, unit_key AS assignment_key, run_id, exposed_at AS at FROM exposure w WHERE lost(w)
 	UNION ALL
-	SELECT unit_key, run_id, first_at FROM early_exposure w
+	SELECT coalesce(reported_key, unit_key), unit_key, run_id, first_at FROM early_exposure w
 	WHERE lost(w) AND NOT EXISTS (SELECT FROM exposure WHERE unit_key = w.unit_key AND run_id = w.run_id)
 ) w` + joinAssignmentSQL
 

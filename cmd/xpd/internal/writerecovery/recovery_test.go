@@ -138,6 +138,16 @@ func TestRecovery_mergeChangesNoTreatment(t *testing.T) {
 	current.expect(`SELECT string_agg(outcome || rows, ' ' ORDER BY outcome) FROM recovery_count WHERE kind = 'merge'`, "conflicting1 recovered20")
 }
 
+func TestRecovery_keepsTheIDThatAnExposureNamed(t *testing.T) {
+	t.Parallel()
+	lost, current, h := startExperiment(t).fork()
+	lost.assign("account")
+	testkit.NoError(t, lost.Alias(t.Context(), user("visitor"), user("account")))
+	testkit.Must(lost.Expose(t.Context(), user("visitor"), []experiment.ExposureRequest{{Experiment: "button", At: time.Now()}}))(t)
+	current.expectRecovery(lost, h, "merge recovered 1", "assignment recovered 1", "exposure recovered 1")
+	current.expect(`SELECT a.id || ' ' || r.id FROM exposure JOIN unit a ON a.key = unit_key JOIN unit r ON r.key = reported_key`, "account visitor")
+}
+
 // Both histories start a second run, and the two runs get the same number.
 func TestRecovery_listsRowsOfLostRun(t *testing.T) {
 	t.Parallel()
