@@ -95,6 +95,7 @@ func clusterFacts(d *assessment, g Group) explain.Cluster {
 		Primary: s.Primary.Node, Open: s.Primary.Access == AccessOpen, Obstacle: d.writeBlocker(), Held: d.blockedFailover(), Pause: s.Paused.fact(),
 		Group: d.groupFacts(g), Bounds: explain.Bounds{Gap: p.MaxGap, Hung: p.Hung, Refused: p.Refused}, Now: d.v.Wall,
 		Backups: backupFacts(s, d.v, p), K: s.Sync.target().K, SingleNode: d.singleNodeFacts(), Site: DescribeSite(s, d.v, p),
+		WasForced: len(s.Forks) > 0,
 	}
 	if t := newestArchivedTimeline(s, d.v); s.Site != nil && c.Open && t > s.Lineage.Current() {
 		c.ForeignTimeline = t

@@ -28,6 +28,7 @@ type Cluster struct {
 	SingleNode      *SingleNode        // Nil unless the cluster is in single-node mode.
 	ForeignTimeline pgcluster.Timeline // An archived timeline that is later than the primary's, or 0.
 	Site            *SiteStatus        // Nil unless the cluster has a second site.
+	WasForced       bool               // True if a failover or a promotion may have lost acknowledged commits.
 
 	LostSlots []LostSlot // The logical replication slots that were recently lost in a change of primary.
 	Backups   *Backups   // Nil if backups are disabled.

@@ -318,6 +318,8 @@ func (ck *checker) checkDivergedWAL(r pgcluster.Report) {
 	origin := "that was never acknowledged"
 	if ck.Site != nil {
 		origin = "that can hold acknowledged writes if a site was promoted"
+	} else if ck.WasForced {
+		origin = "that can hold acknowledged writes from before a forced failover"
 	}
 	ck.add(CodeSetAside, finding.SeverityNotice, r.Node,
 		fmt.Sprintf("the node has saved %d MB of diverged WAL %s, most recently at %s", (size+1<<20-1)>>20, origin, Time(last.At)),

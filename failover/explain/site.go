@@ -151,7 +151,7 @@ func (ck *checker) checkSites() {
 		standby = s.Name
 	}
 	if s.Unfenced {
-		ck.add(CodeSiteUnfenced, finding.SeverityCritical, "", fmt.Sprintf("site %s has not confirmed the promotion of this site, and may still accept writes, which will be lost", s.Peer),
+		ck.add(CodeSiteUnfenced, finding.SeverityCritical, "", fmt.Sprintf("site %s has not confirmed the promotion of this site, and may still accept writes, of which only those to xpd can be recovered", s.Peer),
 			fmt.Sprintf("keep clients away from site %s, or restore the link; if that site will never return, run pgctl site remove", s.Peer))
 	}
 	switch {

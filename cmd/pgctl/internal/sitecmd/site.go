@@ -180,7 +180,8 @@ func (c *siteRemoveCmd) Run(ctx context.Context, env *command.Env) error {
 		return own.DryRun(ctx, "remove the standby site "+name)
 	}
 	if !c.Yes {
-		if err := env.Confirm(ctx, "Remove the standby site %s?\nThe site can no longer take over, and adding it again copies all data.", name); err != nil {
+		if err := env.Confirm(ctx, "Remove the standby site %s?\nThe site can no longer take over, and adding it again copies all data.\n"+
+			"xpd does not recover lost writes from a removed site.", name); err != nil {
 			return err
 		}
 	}

@@ -94,12 +94,13 @@ func promotionText(now client.Cluster) string {
 	s := now.Site
 	display.WriteWrapped(&b, "  ", "site %s is active and accepts writes; the primary is %s", s.Name, now.Primary)
 	if s.Unfenced {
-		display.WriteWrapped(&b, "  ", "WARNING: site %s was NOT fenced, and may still accept writes, which will be lost. Keep clients away from that site. "+
+		display.WriteWrapped(&b, "  ", "WARNING: site %s was NOT fenced, and may still accept writes, of which only those to xpd can be recovered. Keep clients away from that site. "+
 			"It stops at its first contact with site %s.", s.Peer, s.Name)
 	} else {
 		display.WriteWrapped(&b, "  ", "site %s was fenced: it accepts no writes, and rejoins as the standby site", s.Peer)
 	}
 	display.WriteWrapped(&b, "  ", "Changes that had not reached this site are undone: repeat any recent kill switch, change of a flag or a sink, and revocation of a token or a share link.")
+	display.WriteWrapped(&b, "  ", "When site %s returns, xpd recovers its assignments, exposures, events and merges: see pgctl lost-writes.", s.Peer)
 	b.WriteString("Run pgctl doctor to check the backups and the rest of this site.\n")
 	return b.String()
 }
