@@ -42,7 +42,7 @@ func (j *joiner) saveLostWrites(ctx context.Context, o pgcluster.Order) error {
 	return err
 }
 
-// saveLostHistory reads the stopped data d, unless the data has no lost commits or its rows are saved already.
+// saveLostHistory saves the lost rows of the stopped data d, and spools the lost WAL for the backup repositories.
 func (j *joiner) saveLostHistory(ctx context.Context, o pgcluster.Order, d stoppedData) error {
 	fork, diverges := wal.FindFork(o.Lineage, d.lineage, o.Reclone || d.role == pgcluster.RolePrimary)
 	lost, isLossy := pgcluster.FindLostHistory(o.Forks, fork)
@@ -53,15 +53,24 @@ func (j *joiner) saveLostHistory(ctx context.Context, o pgcluster.Order, d stopp
 		ID:   fmt.Sprintf("%s-%d-%s", j.self, d.lineage.Current(), strings.ReplaceAll(fork.LSN.String(), "/", "_")),
 		Fork: fork.String(), Epoch: o.Stamp.Epoch, FirstLost: lost.Snapshot.Next,
 	}
-	if end, isKnown := j.wal.FindEnd(d.control, d.lineage); isKnown && end <= fork.LSN || j.lostWrites.IsSaved(h.ID) {
+	if end, isKnown := j.wal.FindEnd(d.control, d.lineage); isKnown && end <= fork.LSN {
 		return nil
 	}
-	j.publisher.setStep("saving the writes that the new primary lacks")
-	var err error
-	if h.Unfinished, err = j.listUncommitted(ctx, o.Upstream, lost.Snapshot); err != nil {
-		return err
+	if !j.lostWrites.IsSaved(h.ID) {
+		j.publisher.setStep("saving the writes that the new primary lacks")
+		var err error
+		if h.Unfinished, err = j.listUncommitted(ctx, o.Upstream, lost.Snapshot); err != nil {
+			return err
+		}
+		if err := j.readIsolated(ctx, d.role, func(ctx context.Context, conn *pgx.Conn) error { return j.lostWrites.Save(ctx, conn, h) }); err != nil {
+			return err
+		}
 	}
-	return j.readIsolated(ctx, d.role, func(ctx context.Context, conn *pgx.Conn) error { return j.lostWrites.Save(ctx, conn, h) })
+	// The cluster may have reused the number of a later timeline, so only the fork's timeline is archived.
+	if d, err := j.storage.inspect(ctx); err == nil && d.role == pgcluster.RolePrimary && d.known && d.position.Timeline == fork.Timeline {
+		j.archive.SpoolLost(ctx, fork, d.position.LSN)
+	}
+	return nil
 }
 
 // listUncommitted returns the transactions within a snapshot's bounds whose commits the upstream lacks, or no longer remembers.

@@ -265,3 +265,42 @@ func TestLostWrites_ofSingleNode(t *testing.T) { //nolint:paralleltest // see ab
 	b.awaitOutput(east, "lost-writes "+id, `"state":"paused"`)
 	b.awaitHealthy()
 }
+
+// The promotion finds the last orders neither in the standby site nor in the repository. The old primary archives them when it returns.
+func TestLostWrites_ofApplicationTable(t *testing.T) { //nolint:paralleltest // see above
+	b := startWithArchivingInEast(t)
+	b.pgctl(west, "restart --all --yes")
+	b.expectQuery("n1", "CREATE DATABASE shop", "")
+	inShop := func(id pgcluster.NodeID, sql string) (count int) {
+		admin := testkit.Must(b.Admin(t.Context(), id))(t)
+		defer admin.Close(t.Context())
+		config := admin.Config()
+		config.Database = "shop"
+		conn := testkit.Must(pgx.ConnectConfig(t.Context(), config))(t)
+		defer conn.Close(t.Context())
+		testkit.Must(conn.Exec(t.Context(), sql))(t)
+		testkit.NoError(t, conn.QueryRow(t.Context(), "SELECT count(*) FROM public.orders").Scan(&count))
+		return count
+	}
+	inShop("n1", "CREATE TABLE public.orders (id int PRIMARY KEY)")
+	b.archiveWAL("n1")
+	testkit.NoError(t, b.KillNode(t.Context(), "n2"))
+	inShop("n1", "INSERT INTO public.orders VALUES (1), (2)")
+	testkit.NoError(t, b.KillNode(t.Context(), "n1"))
+	testkit.NoError(t, b.StartNode("n2"))
+	b.awaitOutput(west, "site promote --yes", "site west is active")
+	if count := inShop("n2", "INSERT INTO public.orders VALUES (3)"); count != 1 {
+		t.Fatalf("the promoted site has %d orders, want 1", count)
+	}
+	b.pgctl(west, "backup create")
+
+	testkit.NoError(t, b.StartNode("n1"))
+	b.awaitHealthy()
+	b.awaitRecoveries("n2", "n1")
+	b.await("the restore finds the lost orders", func() bool {
+		t.Log(b.tryPgctl(west, "restore --latest --timeline 1 --database shop --table orders --missing-rows --yes"))
+		return inShop("n2", "") == 3
+	})
+	b.pgctl(west, "backup test")
+	b.expectOutput(west, "backup list", "to now")
+}

@@ -11,6 +11,7 @@ import (
 // Writer stores rows by the rules for data that arrives late. Every method is idempotent, and discards the rows from before an erasure.
 type Writer interface { //nolint:iface // The store and the recovery share this interface.
 	AliasAt(ctx context.Context, from, to experiment.Unit, at time.Time) error
+	ForgetUnit(ctx context.Context, u experiment.Unit) (experiment.Forgotten, error)
 	ImportAssignments(ctx context.Context, in experiment.AssignmentImport) (experiment.ImportResult, error)
 	WriteAssignments(ctx context.Context, decisions []experiment.Decided) error
 	WriteExposures(ctx context.Context, exposures []Exposure) error

@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 
@@ -71,6 +72,35 @@ func (a *Archive) SpoolUnarchived(ctx context.Context, lineage pgcluster.Lineage
 			continue
 		}
 		a.Log.InfoContext(ctx, "spooled an unarchived WAL file for later archiving", "file", name)
+	}
+}
+
+// SpoolLost spools the unarchived WAL that a former primary wrote on the timeline of fork after that position. A restore from that
+// timeline can then provide the rows that a promotion has lost. The WAL must be final, and no other node may have written that timeline.
+// SpoolLost does nothing without a backup repository, and only logs its failures.
+func (a *Archive) SpoolLost(ctx context.Context, fork pgcluster.Position, end pgcluster.LSN) {
+	segments, err := a.wal().Segments()
+	if err != nil || a.ArchiveFunc() == nil {
+		return
+	}
+	markOf := func(s wal.Segment) string { return filepath.Join(a.statusDir(), s.Name()+".done") }
+	segments = slices.DeleteFunc(segments, func(s wal.Segment) bool {
+		_, err := a.Owner.ReadFile(markOf(s))
+		return err == nil || s.Timeline != fork.Timeline || s.End() <= fork.LSN || uint64(s.End()) >= uint64(end)+s.Size
+	})
+	if free, err := disk.Free(filepath.Dir(a.SpoolDir)); err == nil && len(segments) > 0 && uint64(len(segments))*segments[0].Size > free/4 {
+		a.Log.WarnContext(ctx, "not enough disk space to archive the WAL that a promotion has lost", "segments", len(segments))
+		return // The rewind needs the space.
+	}
+	for _, s := range segments {
+		err := a.saveFile(s.Name())
+		if err == nil {
+			err = a.Owner.Replace(markOf(s), nil)
+		}
+		if err != nil {
+			a.Log.ErrorContext(ctx, "failed to spool WAL that a promotion has lost", "file", s.Name(), "error", err)
+			return
+		}
 	}
 }
 

@@ -19,10 +19,14 @@ import (
 // unitSQL describes the unit u, and is null for an erased user.
 const unitSQL = `'unit', (SELECT jsonb_build_object('type', u.type, 'id', u.id) WHERE u.key IS NOT NULL)`
 
+// versionHashSQL identifies how the version v of an experiment treats units. A pause, or an edit that affects only the analysis, keeps the hash.
+const versionHashSQL = `md5((v.definition - '{form,name,description,owner,tags,metrics,aa,fixed_horizon,planned_units,expected_units,follow_up_hours,` +
+	`significance_level,skip_variance_reduction,keep_attributes}'::text[])::text)`
+
 // runSQL describes the run r of the experiment x, and the optional assignment a with its version v and its treatment t.
 const (
 	runSQL        = `'experiment', x.key, 'run', r.no, 'run_started_at', r.started_at`
-	assignmentSQL = runSQL + `, 'treatment', t.key, 'version', v.version, 'version_at', v.at`
+	assignmentSQL = runSQL + `, 'treatment', t.key, 'version', v.version, 'version_hash', ` + versionHashSQL
 
 	joinRunSQL = `
 JOIN run r ON r.id = w.run_id JOIN experiment x ON x.id = r.experiment_id LEFT JOIN unit u ON u.key = w.unit_key`
@@ -48,9 +52,9 @@ SELECT u.key, NULL, w.at, jsonb_strip_nulls(to_jsonb(w) - '{xmin,unit_key,defini
 FROM (` + changesSQL + `) w LEFT JOIN unit u ON u.key = w.unit_key
 WHERE lost(w) AND (w.unit_key IS NULL OR u.key IS NOT NULL) ORDER BY w.at`
 
-// Merges have no time, so any erasure of either ID wins.
+// Merges have no time, so a merge counts as earlier than every erasure that its history does not know.
 const extractMergesSQL = `
-SELECT u.key, p.key, '-infinity', jsonb_build_object(` + unitSQL + `, 'to', jsonb_build_object('type', p.type, 'id', p.id))
+SELECT u.key, p.key, greatest(erased_at(u.key), erased_at(p.key), 'epoch'), jsonb_build_object(` + unitSQL + `, 'to', jsonb_build_object('type', p.type, 'id', p.id))
 FROM alias w LEFT JOIN (unit u CROSS JOIN unit p) ON u.key = w.unit_key AND p.key = w.person
 WHERE lost(w) AND w.unit_key <> w.person ORDER BY w.person`
 
@@ -62,7 +66,7 @@ FROM (SELECT *, unit_key AS assignment_key FROM assignment w WHERE lost(w)) w` +
 ORDER BY w.assigned_at`
 
 const extractConflictsSQL = `
-SELECT u.key, NULL, '-infinity', jsonb_build_object(` + unitSQL + `, ` + runSQL + `, 'overridden', w.overridden, 'imported_at', w.imported_at)
+SELECT u.key, NULL, erased_at(u.key), jsonb_build_object(` + unitSQL + `, ` + runSQL + `, 'overridden', w.overridden, 'imported_at', w.imported_at)
 FROM assignment_conflict w` + joinRunSQL + `
 WHERE lost(w)`
 

@@ -52,9 +52,17 @@ const classifyChangeSQL = `CASE
 		WHERE c.object = l.data ->> 'object' AND c.key = l.data ->> 'key' AND c.at = l.at AND (c.unit_key = l.unit_key OR c.version = (l.data ->> 'version')::int8)
 	)` + thenPresent + ` ELSE '` + wire.Definition + `' END`
 
+// unerasedIDSQL gives the ID that an erasure has missed because its merge was lost, or null. An ID that has since become a part of
+// another user's identity is not erased.
+const unerasedIDSQL = `CASE
+	WHEN l.at < erased_at(l.unit_key) AND l.at >= erased_at(l.other_key) THEN l.data -> 'to'
+	WHEN l.at < erased_at(l.other_key) AND l.at >= erased_at(l.unit_key) AND NOT EXISTS (SELECT FROM alias WHERE unit_key = l.unit_key AND person <> unit_key)
+		THEN l.data -> 'unit'
+END`
+
 const (
 	isMergedSQL      = `(SELECT person FROM alias WHERE unit_key = l.unit_key) = (SELECT person FROM alias WHERE unit_key = l.other_key)`
-	classifyMergeSQL = `CASE` + whenErasedSQL + ` WHEN ` + isMergedSQL + thenPresent + elsePending
+	classifyMergeSQL = `CASE WHEN ` + unerasedIDSQL + ` IS NOT NULL THEN '` + pending + `'` + whenErasedSQL + ` WHEN ` + isMergedSQL + thenPresent + elsePending
 	checkMergeSQL    = `CASE` + whenErasedSQL + ` WHEN ` + isMergedSQL + thenRecovered + ` ELSE '` + wire.Conflicting + `' END`
 )
 
@@ -69,17 +77,21 @@ LEFT JOIN run r ON r.experiment_id = x.id AND r.no = (l.data ->> 'run')::int4 AN
 FROM (SELECT l.unit_key UNION SELECT m.unit_key FROM alias m WHERE m.person = (SELECT person FROM alias WHERE unit_key = l.unit_key)) id
 CROSS JOIN LATERAL (SELECT * FROM assignment WHERE unit_key = id.unit_key OFFSET 0) o`
 
-	// joinStoredAssignmentSQL also finds the stored assignment a with the row's treatment, preferably of the unit itself.
+	// joinStoredAssignmentSQL also finds the row's version v or an equivalent version, and the stored assignment a with the row's
+	// treatment, preferably of the unit itself.
 	joinStoredAssignmentSQL = joinStoredRunSQL + `
+LEFT JOIN LATERAL (
+	SELECT version FROM experiment_version v WHERE experiment_id = x.id AND at >= r.started_at AND ` + versionHashSQL + ` = l.data ->> 'version_hash'
+	ORDER BY abs(version - (l.data ->> 'version')::int8) LIMIT 1
+) v ON true
 LEFT JOIN treatment t ON t.experiment_id = x.id AND t.key = l.data ->> 'treatment'
 LEFT JOIN LATERAL (
 	SELECT o.unit_key, o.assigned_at` + identityAssignmentsSQL + `
 	WHERE o.run_id = r.id AND (o.treatment = t.no OR l.data ->> 'treatment' IS NULL) ORDER BY o.unit_key <> l.unit_key, o.assigned_at LIMIT 1
 ) a ON true`
 
-	whenDefinitionLostSQL = ` WHEN r.id IS NULL OR l.data ->> 'version' IS NOT NULL AND NOT EXISTS (
-		SELECT FROM experiment_version WHERE experiment_id = x.id AND version = (l.data ->> 'version')::int8 AND at = (l.data ->> 'version_at')::timestamptz
-	) THEN '` + wire.Definition + `'`
+	whenRunLostSQL        = ` WHEN r.id IS NULL THEN '` + wire.Definition + `'`
+	whenDefinitionLostSQL = whenRunLostSQL + ` WHEN v.version IS NULL AND l.data ->> 'version' IS NOT NULL THEN '` + wire.Definition + `'`
 
 	// explainUnassignedSQL gives the reason why the unit lacks the row's treatment.
 	explainUnassignedSQL = `CASE WHEN EXISTS (
@@ -91,7 +103,7 @@ LEFT JOIN LATERAL (
 	checkAssignmentSQL    = `CASE` + whenErasedSQL + ` WHEN a.unit_key IS NOT NULL` + thenRecovered + ` ELSE ` + explainUnassignedSQL + ` END`
 
 	isConflictingSQL    = `EXISTS (SELECT FROM assignment_conflict WHERE run_id = r.id AND unit_key = l.unit_key)`
-	classifyConflictSQL = `CASE` + whenErasedSQL + whenDefinitionLostSQL + ` WHEN ` + isConflictingSQL + thenPresent + elsePending
+	classifyConflictSQL = `CASE` + whenErasedSQL + whenRunLostSQL + ` WHEN ` + isConflictingSQL + thenPresent + elsePending
 	checkConflictSQL    = `CASE WHEN ` + isConflictingSQL + thenRecovered + ` ELSE '` + wire.Erased + `' END`
 
 	exposedAtSQL        = `(SELECT exposed_at FROM exposure WHERE unit_key = a.unit_key AND run_id = r.id)`

@@ -148,6 +148,43 @@ func TestRecovery_keepsTheIDThatAnExposureNamed(t *testing.T) {
 	current.expect(`SELECT a.id || ' ' || r.id FROM exposure JOIN unit a ON a.key = unit_key JOIN unit r ON r.key = reported_key`, "account visitor")
 }
 
+// The new primary knows no merges, so its erasures have missed the other IDs of these users.
+func TestRecovery_extendsErasureToMergedIDs(t *testing.T) {
+	t.Parallel()
+	ctx, shared := t.Context(), startExperiment(t)
+	testkit.Must(shared.ForgetUnit(ctx, user("returned")))(t)
+	shared.assign("phone1")
+	lost, current, h := shared.fork()
+	for _, ids := range [][2]string{{"phone1", "account1"}, {"laptop1", "account1"}, {"phone2", "account2"}, {"laptop2", "account2"}, {"phone3", "returned"}, {"kiosk", "account1"}} {
+		lost.assign(ids[0])
+		lost.record(purchase(ids[0], "", 0, 1))
+		testkit.NoError(t, lost.Alias(ctx, user(ids[0]), user(ids[1])))
+	}
+	testkit.NoError(t, current.Alias(ctx, user("kiosk"), user("stranger")))
+	testkit.Must(current.ForgetUnit(ctx, user("account1")))(t)
+	testkit.Must(current.ForgetUnit(ctx, user("phone2")))(t)
+	for _, h.ID = range []string{"primary", "standby"} {
+		current.recoverFrom(lost.save(h), rand.New(rand.NewPCG(1, 2)))
+		current.expect(`SELECT string_agg(id, ' ' ORDER BY id) FROM unit`, "kiosk phone3 returned stranger")
+		current.expect(`SELECT count(*) FROM lost_write WHERE data::text ~ '(phone|laptop|account)[12]'`, "0")
+	}
+}
+
+func TestRecovery_storesAssignmentsAfterHarmlessChanges(t *testing.T) {
+	t.Parallel()
+	ctx, described := t.Context(), splitButton(1, 1)
+	lost, current, h := startExperiment(t).fork()
+	described.Description = "Green sells."
+	testkit.Must(lost.MoveExperiment(ctx, "button", experiment.StatePaused, 0))(t)
+	testkit.Must(lost.MoveExperiment(ctx, "button", experiment.StateRunning, 0))(t)
+	testkit.Must(lost.ReviseExperiment(ctx, described, 0))(t)
+	lost.assign("recovered")
+	testkit.Must(lost.ReviseExperiment(ctx, splitButton(1, 2), 0))(t)
+	lost.assign("listed")
+	current.expectRecovery(lost, h, "change lost_definition 4", "assignment recovered 1", "assignment lost_definition 1")
+	current.expect(`SELECT id || ' ' || version FROM assignment JOIN unit ON key = unit_key`, "recovered 2")
+}
+
 // Both histories start a second run, and the two runs get the same number.
 func TestRecovery_listsRowsOfLostRun(t *testing.T) {
 	t.Parallel()

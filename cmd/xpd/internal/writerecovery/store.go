@@ -20,23 +20,39 @@ const parallelMerges = 50
 
 const unitColumnsSQL = `l.data #>> '{unit,type}', l.data #>> '{unit,id}'`
 
+// lostMerge is a merge that must be stored.
+type lostMerge struct {
+	from, to experiment.Unit
+	at       time.Time
+}
+
+// storeMerges stores the merges, and then completes the erasures that have missed a merged ID.
 func (b batch) storeMerges(ctx context.Context) error {
-	merges, err := readPending(ctx, b, unitColumnsSQL+`, l.data #>> '{to,type}', l.data #>> '{to,id}'`, func(row pgx.CollectableRow) (m [2]experiment.Unit, err error) {
-		err = row.Scan(&m[0].Type, &m[0].ID, &m[1].Type, &m[1].ID)
+	merges, err := readPending(ctx, b, unitColumnsSQL+`, l.data #>> '{to,type}', l.data #>> '{to,id}', l.at`, func(row pgx.CollectableRow) (m lostMerge, err error) {
+		err = row.Scan(&m.from.Type, &m.from.ID, &m.to.Type, &m.to.ID, &m.at)
 		return m, err
 	})
 	var g errgroup.Group
 	g.SetLimit(parallelMerges)
 	for _, m := range merges {
 		g.Go(func() error {
-			err := b.writer.AliasAt(ctx, m[0], m[1], time.Time{})
+			err := b.writer.AliasAt(ctx, m.from, m.to, m.at)
 			if errors.Is(err, experiment.ErrOtherPerson) || errors.Is(err, experiment.ErrTooManyIDs) {
 				return nil // checkMergeSQL finds the conflict.
 			}
 			return err
 		})
 	}
-	return errors.Join(err, g.Wait())
+	if err := errors.Join(err, g.Wait()); err != nil {
+		return err
+	}
+	missed, err := readPending(ctx, b, unerasedIDSQL, pgx.RowTo[*struct{ Type, ID string }])
+	for _, u := range missed {
+		if u != nil && err == nil {
+			_, err = b.writer.ForgetUnit(ctx, experiment.Unit{Type: u.Type, ID: u.ID})
+		}
+	}
+	return err
 }
 
 // lostAssignment is an assignment that must be stored.
@@ -47,7 +63,7 @@ type lostAssignment struct {
 	isImport bool // An import has stored the row, and can store it again.
 }
 
-const assignmentColumnsSQL = unitColumnsSQL + `, l.at, x.key, r.no, l.data ->> 'treatment', (l.data ->> 'version')::int8, l.data -> 'attributes',
+const assignmentColumnsSQL = unitColumnsSQL + `, l.at, x.key, r.no, l.data ->> 'treatment', v.version, l.data -> 'attributes',
 	(l.data ->> 'is_imported')::bool AND x.run_id = r.id AND x.state <> 'archived'`
 
 func scanAssignment(row pgx.CollectableRow) (a lostAssignment, err error) {

@@ -123,6 +123,8 @@ func queueDeletion(b *pgx.Batch, id [16]byte, before pgtype.Timestamptz) {
 	b.Queue(`UPDATE segment SET listed = listed - 1 WHERE list IN (SELECT list FROM segment_unit WHERE unit_key = $1 AND list = segment.list)`, id)
 	b.Queue(`DELETE FROM segment_unit WHERE list IN (SELECT list FROM segment) AND unit_key = $1`, id)
 	b.Queue(impactstore.EraseUnitSQL, id)
-	b.Queue(`UPDATE lost_write SET `+lostwrites.AnonymizeSQL+` WHERE (unit_key = $1 OR other_key = $1) AND at < $2`, id, before)
+	// A waiting merge stays, because the recovery must still erase the merge's other ID. The recovery then anonymizes the merge.
+	b.Queue(`UPDATE lost_write SET `+lostwrites.AnonymizeSQL+`
+WHERE (unit_key = $1 OR other_key = $1) AND at < $2 AND (kind <> 'merge' OR outcome <> 'pending')`, id, before)
 	b.Queue(deleteUnitSQL, id)
 }
