@@ -182,7 +182,7 @@ func unchanged(a, b *failover.State) bool {
 		reflect.DeepEqual(a.Op, b.Op) && reflect.DeepEqual(a.Trial, b.Trial) && reflect.DeepEqual(a.LogicalSlots, b.LogicalSlots) &&
 		sameSync(&a.Sync, &b.Sync) && sameSettings(&a.Settings, &b.Settings) && a.Restored == b.Restored && reflect.DeepEqual(a.Backups, b.Backups) &&
 		a.Roster == b.Roster && a.HBA == b.HBA && a.Generation == b.Generation && a.Origin == b.Origin && reflect.DeepEqual(a.Upgrade, b.Upgrade) &&
-		reflect.DeepEqual(a.Site, b.Site)
+		reflect.DeepEqual(a.Site, b.Site) && slices.Equal(a.Forks, b.Forks)
 }
 
 func sameSync(a, b *failover.Sync) bool {

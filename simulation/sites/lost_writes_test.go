@@ -297,10 +297,14 @@ func TestLostWrites_ofApplicationTable(t *testing.T) { //nolint:paralleltest // 
 	testkit.NoError(t, b.StartNode("n1"))
 	b.awaitHealthy()
 	b.awaitRecoveries("n2", "n1")
-	b.await("the restore finds the lost orders", func() bool {
-		t.Log(b.tryPgctl(west, "restore --latest --timeline 1 --database shop --table orders --missing-rows --yes"))
-		return inShop("n2", "") == 3
+	b.await("the old primary has archived its WAL", func() bool {
+		spooled, _ := filepath.Glob(filepath.Join(b.Dir(), "n1", "pg", "unarchived", "*"))
+		return len(spooled) == 0
 	})
+	b.pgctl(west, "restore --latest --timeline 1 --database shop --table orders --missing-rows --yes --secret-file "+filepath.Join(b.Dir(), "secret"))
+	if count := inShop("n2", ""); count != 3 {
+		t.Errorf("the table has %d orders after the restore, want 3", count)
+	}
 	b.pgctl(west, "backup test")
 	b.expectOutput(west, "backup list", "to now")
 }
