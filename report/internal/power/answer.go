@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"time"
 
 	"github.com/xpd-platform/xpd/internal/runplan"
 	"github.com/xpd-platform/xpd/internal/words"
@@ -27,7 +28,7 @@ func (p *PastExperiment) Analyze(q content.PowerQuery) (content.Power, error) {
 	if err := p.fillDesign(&q); err != nil {
 		return content.Power{}, err
 	}
-	cumulative, observedDays, err := p.forecastTraffic(&q)
+	cumulative, err := p.forecastTraffic(&q)
 	if err != nil {
 		return content.Power{}, err
 	}
@@ -54,7 +55,7 @@ func (p *PastExperiment) Analyze(q content.PowerQuery) (content.Power, error) {
 	plannedDays := *cmp.Or(out.Plan.Watched.Days, out.Plan.FixedHorizon.Days, new(maxDays))
 	p.fillBaseline(&q, measured.after(plannedDays))
 	q.Correlation, q.BaselineDays = new(cuped.baselines.after(plannedDays).Correlation), cuped.days
-	out.Question, out.Notes = q, append(p.notes(q, observedDays), p.describeBaselines(q, measured, plannedDays)...)
+	out.Question, out.Notes = q, append(p.notes(q), p.describeBaselines(q, measured, plannedDays)...)
 	if fixedUnits := out.Plan.FixedHorizon.Units; q.Lift != 0 && fixedUnits != nil {
 		// Suggest a value for planned_units (a group sequential test), rounded up to a multiple of 100.
 		out.Planned = max(100, int64(math.Ceil(groupSequentialInflation(q.SignificanceLevel)*float64(*fixedUnits)/100))*100)
@@ -70,6 +71,10 @@ func (p *PastExperiment) Analyze(q content.PowerQuery) (content.Power, error) {
 		return content.Power{}, err
 	}
 	out.Answer = content.Advise(out)
+	if wait := p.windowDays(); q.Days > 0 && q.Days <= wait {
+		out.Answer = fmt.Sprintf("In %s, no lift is detectable, because the window of %s has not ended for any unit. Plan for more than %s, or use a shorter window.",
+			words.CountNoun(q.Days, "day"), q.Metric, words.CountNoun(wait, "day"))
+	}
 	return out, nil
 }
 
@@ -113,24 +118,22 @@ func designOf(q content.PowerQuery, weights []int) stats.Design {
 	return d
 }
 
-// forecastTraffic returns the expected cumulative number of distinct units at the end of each day, and the number of
-// days that are observed rather than extrapolated. It also fills in q.Traffic if q omits it.
-func (p *PastExperiment) forecastTraffic(q *content.PowerQuery) (cumulative []int64, observedDays int, err error) {
+// forecastTraffic returns the expected cumulative number of distinct units at the end of each day. It also fills in q.Traffic if q omits it.
+func (p *PastExperiment) forecastTraffic(q *content.PowerQuery) ([]int64, error) {
 	// A unit is analyzed only after the metric's window has ended.
 	delay := func(cumulative []int64) []int64 {
 		return slices.Concat(make([]int64, p.windowDays()), cumulative)[:maxDays]
 	}
 	if q.UnitsPerDay > 0 {
 		q.Traffic = cmp.Or(q.Traffic, 1)
-		return delay(forecast([]float64{q.UnitsPerDay}, q.Traffic)), 0, nil
+		return delay(forecast([]float64{q.UnitsPerDay}, q.Traffic)), nil
 	}
 	if len(p.HourlyNewUnits) == 0 {
-		return nil, 0, analysis.Invalid("experiment", "has no exposed units, so its traffic is unknown: report exposures, choose another experiment, or set units_per_day")
+		return nil, analysis.Invalid("experiment", "has no exposed units, so its traffic is unknown: report exposures, choose another experiment, or set units_per_day")
 	}
 	pastShare := cmp.Or(p.share, 1) // a run without traffic slots has only imported units
 	q.Traffic = cmp.Or(q.Traffic, pastShare)
-	observed := p.cumulativeUnits()
-	return delay(forecast(observed, q.Traffic/pastShare)), len(observed), nil
+	return delay(forecast(p.measureTraffic().cumulative, q.Traffic/pastShare)), nil
 }
 
 // windowDays returns how many days after its exposure a unit is first analyzed. It is 0 unless the metric has a window.
@@ -181,7 +184,8 @@ func (p *PastExperiment) chooseCUPED(q content.PowerQuery, measured baselines) a
 	}
 	for _, m := range []*content.Metric{p.metric, p.cupedMetric} {
 		correlation, ok := measureCorrelation(m)
-		if !ok {
+		// Some days of a run can have an adjustment although the whole run has none.
+		if !ok && (m != p.metric || !measured.isAdjusted()) {
 			continue
 		}
 		if days := cmp.Or(m.DefinedAs.BaselineDays, historyDays); q.BaselineDays == 0 || q.BaselineDays == days {
@@ -192,8 +196,10 @@ func (p *PastExperiment) chooseCUPED(q content.PowerQuery, measured baselines) a
 		}
 	}
 	source := "an example value: to measure it, choose an experiment whose units have earlier events"
-	if _, isAdjusted := measureCorrelation(p.metric); isAdjusted {
+	if _, isAdjusted := measureCorrelation(p.metric); isAdjusted || measured.isAdjusted() {
 		source = "an example value: omit the baseline days to use the measured correlation"
+	} else if p.metric != nil {
+		source = "only an example: xpd has measured no saving for " + p.metric.Metric + " in " + p.Key
 	}
 	return adjustment{measured.withCorrelation(defaultCorrelation), cmp.Or(q.BaselineDays, defaultBaselineDays), source}
 }
@@ -233,20 +239,20 @@ func compareSaving(q content.PowerQuery, description string, without, with calcu
 	return out, err
 }
 
-// notes returns the assumptions behind the result. observedDays is the number of days with observed traffic, or 0 if q sets units_per_day.
-func (p *PastExperiment) notes(q content.PowerQuery, observedDays int) []string {
+// notes returns the assumptions behind the result.
+func (p *PastExperiment) notes(q content.PowerQuery) []string {
 	out := []string{"Run the experiment for full weeks, because users behave differently on weekends."}
-	if observedDays == 0 {
+	if q.UnitsPerDay > 0 {
 		remedy := "Choose an experiment that has run to plan with its traffic."
 		if q.Experiment != "" {
 			remedy = "Omit units_per_day to plan with the traffic of " + q.Experiment + "."
 		}
 		out = append(out, "The plan assumes the same number of new units every day. In practice the number declines, because returning units are not new. "+remedy)
-	} else if observedDays < maxDays {
-		out = append(out, fmt.Sprintf("The traffic was observed for %d days of %s. Later days are extrapolated.", observedDays, q.Experiment))
+	} else {
+		out = append(out, p.measureTraffic().describe(q.Experiment)...)
 	}
 	if wait := p.windowDays(); wait > 0 {
-		out = append(out, fmt.Sprintf("A unit is analyzed %d days after its exposure, when the window of %s has ended.", wait, q.Metric))
+		out = append(out, fmt.Sprintf("A unit is analyzed %s after its exposure, when the window of %s has ended.", words.CountNoun(wait, "day"), q.Metric))
 	}
 	return out
 }
@@ -258,13 +264,24 @@ func (p *PastExperiment) describeBaselines(q content.PowerQuery, measured baseli
 	case p.days == nil:
 		notes = append(notes, fmt.Sprintf("The events of %s are archived, so the baseline of a shorter run is a conservative estimate from the final result. "+
 			"For a more precise plan, restore the events with xpd import archived.", q.Experiment))
-	case len(p.days) > 1:
-		notes = append(notes, fmt.Sprintf("Units act more as a run continues, so each duration uses the baseline that %s had at that time. "+
-			"The stated baseline is for a run of %s.", q.Experiment, words.CountNoun(plannedDays, "day")))
+	default:
+		notes = append(notes, p.describeMatchedDay(q.Experiment, plannedDays))
 	}
 	if r := measured.after(plannedDays).Correlation; r > 0 && p.metric.DefinedAs.BaselineDays == 0 {
 		notes = append(notes, fmt.Sprintf("The plan includes the automatic adjustment for behavior before exposure, which removes %s of the variance of %s.",
 			words.Percent(r*r), q.Metric))
 	}
 	return notes
+}
+
+// describeMatchedDay returns the note about the day of the past run that supplies the baseline after plannedDays.
+func (p *PastExperiment) describeMatchedDay(key string, plannedDays int) string {
+	t, planned := p.measureTraffic(), words.CountNoun(plannedDays, "day")
+	elapsed := min(time.Duration(p.matchDays(t)[plannedDays-1]+1)*day, p.Horizon.Sub(t.launch))
+	text := fmt.Sprintf("Units act more as a run continues, so each duration uses the baseline that %s had at that time. ", key)
+	if elapsed > time.Duration(plannedDays)*day-day/2 {
+		return text + "The stated baseline is for a run of " + planned + "."
+	}
+	return text + fmt.Sprintf("%s did not enroll for %s, so the stated baseline is from %s after its launch, which usually overestimates the sample size.",
+		key, planned, words.CoarseDuration(elapsed))
 }

@@ -26,6 +26,10 @@ func (b baselines) withCorrelation(correlation float64) baselines {
 	return out
 }
 
+func (b baselines) isAdjusted() bool {
+	return slices.ContainsFunc(b, func(o stats.Baseline) bool { return o.Correlation > 0 })
+}
+
 // minControlUnits is the size of the control from which the figures of a day are used. The variance of fewer units is often far too low.
 const minControlUnits = 30
 
@@ -44,16 +48,11 @@ func (p *PastExperiment) listBaselines(q content.PowerQuery) (baselines, error) 
 	if !p.accumulates() {
 		return baselines{whole}, nil
 	}
-	observed := p.cumulativeUnits()
-	ages, pastAges := listAges(forecast(observed, 1)), listAges(forecast(p.countUnits(max(len(p.days), 1)), 1))
 	var out baselines
-	wholeAge, past := p.measureAge(), 0
-	for i, age := range ages {
-		// After the past run's enrollment, its units aged faster than those of a run that still enrolls, so days are matched by age.
-		for past+1 < len(p.days) && past < i && (i < len(observed) || pastAges[past+1] <= age) {
-			past++
-		}
-		switch {
+	t, wholeAge := p.measureTraffic(), p.measureAge()
+	ages := listAges(forecast(t.cumulative, 1))
+	for i, past := range p.matchDays(t) {
+		switch age := ages[i]; {
 		case p.days != nil && p.findControl(p.days[past].Metric).Units >= minControlUnits:
 			out = append(out, p.describeControl(p.days[past].Metric, p.days[past].Exposed))
 		case age < wholeAge:
@@ -63,6 +62,20 @@ func (p *PastExperiment) listBaselines(q content.PowerQuery) (baselines, error) 
 		}
 	}
 	return out, nil
+}
+
+// matchDays returns, for each day of the planned run, the index in p.days of the day that supplies the baseline.
+func (p *PastExperiment) matchDays(t traffic) []int {
+	ages, pastAges := listAges(forecast(t.cumulative, 1)), listAges(forecast(p.countUnits(t.launch, max(len(p.days), 1)), 1))
+	out, past := make([]int, len(ages)), 0
+	for i, age := range ages {
+		// While the past run did not enroll, its units aged faster than those of a run that enrolls, so later days are matched by age.
+		for past+1 < len(p.days) && past < i && (i < t.unbroken || pastAges[past+1] <= age) {
+			past++
+		}
+		out[i] = past
+	}
+	return out
 }
 
 // accumulates reports whether the baseline comes from the past run, and depends on the duration.

@@ -86,28 +86,6 @@ func TestEnrolled(t *testing.T) {
 	}
 }
 
-// An incomplete day does not count, unless it is the only day.
-func TestCumulativeUnits(t *testing.T) {
-	t.Parallel()
-	at := func(hours int) time.Time { return time.Date(2026, 3, 1, hours, 0, 0, 0, time.UTC) }
-	came := []Newcomers{{at(7), 4}, {at(30), 3}, {at(31), 2}, {at(24 + 24 + 9), 1}}
-	for name, tt := range map[string]struct {
-		started, until int // in hours
-		want           []float64
-	}{
-		"the third day is incomplete":        {0, 60, []float64{7, 9}},
-		"the first day is incomplete":        {0, 10, []float64{7}},
-		"no new units for days":              {0, 7 + 5*24, []float64{7, 9, 10, 10, 10}},
-		"an imported history that has ended": {1000, 2000, []float64{7, 9, 10}},
-	} {
-		p := PastExperiment{HourlyNewUnits: came, until: at(tt.until), Experiment: experiment.Experiment{Run: &experiment.Run{StartedAt: at(tt.started)}}}
-		got := p.cumulativeUnits()
-		if len(got) != len(tt.want) || got[len(got)-1] != tt.want[len(got)-1] || got[0] != tt.want[0] {
-			t.Errorf("%s: %v, want %v", name, got, tt.want)
-		}
-	}
-}
-
 // An effect of half a standard deviation needs 126 units that contribute to the metric and whose window has closed.
 func TestAnalyze_countsContributingUnits(t *testing.T) {
 	t.Parallel()

@@ -24,6 +24,7 @@ type PastExperiment struct {
 
 	share          float64         // the largest share of its layer that the run had
 	until          time.Time       // when the run stopped enrolling units, or the current time if it still enrolls
+	pauses         []pause         // in chronological order
 	HourlyNewUnits []Newcomers     // the newly exposed units of each hour, in chronological order
 	Horizon        time.Time       // the end of the run's events
 	exposed        int64           // number of exposed units
@@ -67,19 +68,22 @@ func ChooseMetric(e experiment.Experiment, q content.PowerQuery) (*experiment.Me
 	return &metrics[i], nil
 }
 
-// RecordEnrollment records in p the run's share of its layer, and until when the run enrolled units.
+// RecordEnrollment records in p the run's share of its layer, its pauses, and until when the run enrolled units.
 func (p *PastExperiment) RecordEnrollment(versions []experiment.Version, now time.Time) {
 	end := now
 	if stopped := p.Run.StoppedAt; !stopped.IsZero() {
 		end = stopped
 	}
-	p.until = now
+	p.until, p.pauses = now, nil
 	for _, v := range versions {
 		if v.Run == nil || v.Run.ID != p.Run.ID {
 			continue
 		}
 		p.share = max(p.share, slotShare(v.Definition, end))
 		if v.State == experiment.StateRunning && !v.SwitchedOff {
+			if p.until.Before(v.UpdatedAt) {
+				p.pauses = append(p.pauses, pause{p.until, v.UpdatedAt})
+			}
 			p.until = now
 		} else if v.UpdatedAt.Before(p.until) {
 			p.until = v.UpdatedAt
@@ -138,12 +142,12 @@ func (p *PastExperiment) MeasureMetric(ctx context.Context, s analysis.Source, m
 	return nil
 }
 
-// MeasureDays follows MeasureMetric, and measures the metric as it was at the end of each day since the first exposure.
+// MeasureDays follows MeasureMetric, and measures the metric as it was at the end of each day since the launch.
 func (p *PastExperiment) MeasureDays(ctx context.Context, h analysis.History) (err error) {
 	if !p.accumulates() || p.metric.Problem != "" {
 		return nil
 	}
-	first := p.HourlyNewUnits[0].Hour
+	first := p.measureTraffic().launch
 	ends := make([]time.Time, min(max(int(p.Horizon.Sub(first)/day)+1, 1), maxDays))
 	for i := range ends {
 		ends[i] = first.Add(time.Duration(i+1) * day)
@@ -154,22 +158,11 @@ func (p *PastExperiment) MeasureDays(ctx context.Context, h analysis.History) (e
 	return nil
 }
 
-// cumulativeUnits returns the cumulative number of distinct units at the end of each day since the first exposure.
-func (p *PastExperiment) cumulativeUnits() []float64 {
-	first, last := p.HourlyNewUnits[0].Hour, p.HourlyNewUnits[len(p.HourlyNewUnits)-1].Hour
-	until := p.until
-	if last.Before(p.Run.StartedAt.Truncate(time.Hour)) { // the units were imported from another system
-		until = last.Add(day)
-	}
-	// Use only complete days, because a partial day would look like low traffic.
-	return p.countUnits(min(max(int(until.Sub(first)/day), 1), maxDays))
-}
-
-// countUnits returns the cumulative number of distinct units at the end of each of the first n days.
-func (p *PastExperiment) countUnits(n int) []float64 {
-	days, first := make([]float64, n), p.HourlyNewUnits[0].Hour
+// countUnits returns the cumulative number of distinct units at the end of each of the first n calendar days since the launch.
+func (p *PastExperiment) countUnits(launch time.Time, n int) []float64 {
+	days := make([]float64, n)
 	for _, c := range p.HourlyNewUnits {
-		if i := int(c.Hour.Sub(first) / day); i < len(days) {
+		if i := max(0, int(c.Hour.Sub(launch)/day)); i < len(days) {
 			days[i] += float64(c.Units)
 		}
 	}
