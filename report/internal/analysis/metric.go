@@ -30,6 +30,11 @@ func HasSecondaryValue(m experiment.Metric) bool { return m.Per != "" || m.Basel
 // IsAverage reports whether m is a ratio whose numerator and denominator come from the same events, such as the average order value.
 func IsAverage(m experiment.Metric) bool { return m.Per == m.Event && m.PerFilter == "" }
 
+// CountsOrders reports whether m reads orders, which later corrections and refunds can change.
+func CountsOrders(m experiment.Metric) bool {
+	return m.Event == experiment.EventPurchase || m.Per == experiment.EventPurchase || m.Steps != nil && slices.Contains(*m.Steps, experiment.EventPurchase)
+}
+
 // IsMoneyPerCount reports whether m is a ratio of money to a count of events that have no currency, such as revenue per
 // session.
 func IsMoneyPerCount(m experiment.Metric) bool {

@@ -70,17 +70,13 @@ func (l List) FindMissing(ctx context.Context, s eventsql.Scope, e experiment.Ex
 	}
 	out.MissingMonths = l.Within(start.Add(-longest), s.Horizon).Summarize()
 	out.OnlyBaseline = out.Metrics != nil && len(l.Within(start.Add(-tolerance), s.Horizon)) == 0
-	if len(out.Metrics) < len(metrics) && slices.ContainsFunc(metrics, countsOrders) {
+	if len(out.Metrics) < len(metrics) && slices.ContainsFunc(metrics, analysis.CountsOrders) {
 		out.SplitOrders, err = l.FindSplitOrders(ctx, s, start.Add(-longest), s.Horizon)
 	}
 	if err != nil || out.Metrics == nil && out.SplitOrders == nil {
 		return nil, err
 	}
 	return &out, nil
-}
-
-func countsOrders(m experiment.Metric) bool {
-	return m.Event == experiment.EventPurchase || m.Per == experiment.EventPurchase || m.Steps != nil && slices.Contains(*m.Steps, experiment.EventPurchase)
 }
 
 // MergedKeysSQL is an array with the unit key of the event e, and the keys of all IDs that were merged with that unit.
