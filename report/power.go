@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/report/content"
@@ -111,5 +112,10 @@ func (r *Reporter) measurePastRun(ctx context.Context, v eventsql.View, q conten
 	if err := out.MeasureMetric(ctx, source, metrics, *m, q); err != nil || c.final != nil {
 		return err
 	}
-	return out.MeasureDays(ctx, analysis.History{Design: analysis.NewDesign(out.Experiment, weights), Source: s})
+	if err := out.MeasureDays(ctx, analysis.History{Design: analysis.NewDesign(out.Experiment, weights), Source: s}); err != nil {
+		return err
+	}
+	return out.MeasureStops(ctx, q, func(end time.Time) analysis.Source {
+		return eventsql.NewScope(v, run, Settings{DateRange: content.DateRange{To: end}}, r.o.Now()).Stratified(s.Strata())
+	})
 }

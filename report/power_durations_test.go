@@ -106,6 +106,40 @@ func TestPower_usesTheBaselineOfEachDuration(t *testing.T) {
 	})
 }
 
+// Every unit orders on the day of its exposure, and every second order is cancelled after 15 days. A shorter run does not see that.
+func TestPower_excludesLaterChangesOfOrders(t *testing.T) {
+	t.Parallel()
+	runOnBothEngines(t, countOrders, func(s *story) {
+		t, begin := s.t, s.now()
+		var orders, cancellations []experiment.Event
+		for i, id := range append(s.exposeNewUnits("a", 100)[:80:80], s.exposeNewUnits("b", 100)[:80]...) {
+			placed, cancelled := purchase(id, begin.Add(time.Hour), 500, "EUR"), purchase(id, begin.Add(15*day+time.Hour), 0, "EUR")
+			placed.Order, cancelled.Order = id, id
+			if orders = append(orders, placed); i%2 == 0 {
+				cancellations = append(cancellations, cancelled)
+			}
+		}
+		s.advanceClock(30 * day)
+		s.importEvents(t, orders...)
+		s.importEvents(t, cancellations...)
+		for _, tt := range []struct {
+			q    content.PowerQuery
+			mean float64
+		}{
+			{content.PowerQuery{Days: 7}, 0.8},
+			{content.PowerQuery{Days: 15}, 0.8},
+			{content.PowerQuery{Days: 16}, 0.4},
+			{content.PowerQuery{Days: 40}, 0.4},
+			{content.PowerQuery{Lift: 0.5}, 0.8},
+		} {
+			tt.q.Experiment = "button"
+			if got := testkit.Must(s.Power(t.Context(), tt.q))(t); math.Abs(*got.Question.Mean-tt.mean) > 1e-9 {
+				t.Errorf("%+v: %s, want a mean of %g", tt.q, got.Assumed(), tt.mean)
+			}
+		}
+	})
+}
+
 // The control has the values 0 and 2 before a weight change, and 0 and 1 afterwards. The periods get the weights 100 and 90.
 func TestPower_weightsTheVarianceLikeTheMean(t *testing.T) {
 	t.Parallel()

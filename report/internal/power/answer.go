@@ -23,6 +23,9 @@ const (
 	historyDays = int(analysis.HistoryPeriod / day) // of the automatic adjustment
 )
 
+// listDurations returns the numbers of days for which every result has the minimum detectable lift.
+func listDurations() []int { return []int{7, 14, 28, 56} }
+
 // Analyze runs the power analysis for q. Values that q omits come from p or from the defaults.
 func (p *PastExperiment) Analyze(q content.PowerQuery) (content.Power, error) {
 	if err := p.fillDesign(&q); err != nil {
@@ -60,7 +63,7 @@ func (p *PastExperiment) Analyze(q content.PowerQuery) (content.Power, error) {
 		// Suggest a value for planned_units (a group sequential test), rounded up to a multiple of 100.
 		out.Planned = max(100, int64(math.Ceil(groupSequentialInflation(q.SignificanceLevel)*float64(*fixedUnits)/100))*100)
 	}
-	for _, days := range []int{7, 14, 28, 56} {
+	for _, days := range listDurations() {
 		after, err := calc.liftsAfter(days)
 		if err != nil {
 			return content.Power{}, err

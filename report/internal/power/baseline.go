@@ -54,7 +54,7 @@ func (p *PastExperiment) listBaselines(q content.PowerQuery) (baselines, error) 
 	for i, past := range p.matchDays(t) {
 		switch age := ages[i]; {
 		case p.days != nil && p.findControl(p.days[past].Metric).Units >= minControlUnits:
-			out = append(out, p.describeControl(p.days[past].Metric, p.days[past].Exposed))
+			out = append(out, p.describeDay(past))
 		case age < wholeAge:
 			out = append(out, shorten(whole, age/wholeAge, p.metric.DefinedAs.Per != ""))
 		default:

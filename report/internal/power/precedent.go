@@ -31,7 +31,8 @@ type PastExperiment struct {
 	metric         *content.Metric // the requested metric
 	cupedMetric    *content.Metric // the first metric that uses CUPED, if the requested metric does not
 
-	days []analysis.MetricSoFar // the requested metric at the end of each day; nil unless MeasureDays has read it
+	days  []analysis.MetricSoFar // the requested metric at the end of each day; nil unless MeasureDays has read it
+	stops []stop                 // in chronological order; see MeasureStops
 }
 
 // Units returns the number of units that were read from the run.
@@ -129,7 +130,7 @@ func (p *PastExperiment) MeasureMetric(ctx context.Context, s analysis.Source, m
 	if err != nil {
 		return fmt.Errorf("metric %q: %w", m.Key, err)
 	}
-	p.metric, p.cupedMetric, p.days, p.exposed = &found, nil, nil, analysis.ExposedOf(arms)
+	p.metric, p.cupedMetric, p.days, p.stops, p.exposed = &found, nil, nil, nil, analysis.ExposedOf(arms)
 	cupedIndex := slices.IndexFunc(metrics, func(o experiment.Metric) bool { return o.BaselineDays > 0 })
 	if _, isAdjusted := measureCorrelation(&found); isAdjusted || metrics[i].BaselineDays > 0 || cupedIndex < 0 || q.Correlation != nil {
 		return nil
