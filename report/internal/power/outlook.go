@@ -146,6 +146,28 @@ func calculatorFor(e experiment.Experiment, r content.Report, m content.Metric) 
 		}
 	}
 	control.Correlation, _ = measureCorrelation(&m)
+	if variance, isStratified := measureStratifiedVariance(r, m, calc.design.Shares); isStratified && !control.Converts {
+		control.Variance, control.Correlation = variance, 0
+	}
 	calc.baselines = baselines{control}
 	return calc, units, ok && len(calc.design.Shares) > 1 && !m.Kind.Traits().Quantile
+}
+
+// measureStratifiedVariance returns the variance that gives a plain test the standard error of the smallest treatment's comparison, including any
+// adjustment. ok is false unless the comparison is stratified, and thus ignores the variance between the periods. groups has the control's units first.
+func measureStratifiedVariance(r content.Report, m content.Metric, groups []float64) (variance float64, ok bool) {
+	for _, result := range m.Results {
+		c := result.Comparison
+		if c == nil || c.Stratified == nil || result.Units == 0 || float64(result.Units) != slices.Min(groups[1:]) {
+			continue
+		}
+		interval := c.Difference.Interval
+		if c.Adjusted != nil {
+			interval = c.Adjusted.Difference.Interval
+		}
+		standardError := (interval.High - interval.Low) / (2 * math.Sqrt2 * math.Erfcinv(r.Alpha))
+		variance = standardError * standardError / (1/groups[0] + 1/float64(result.Units))
+		return variance, interval.Defined && variance > 0
+	}
+	return 0, false
 }
