@@ -43,6 +43,40 @@ func TestOutlook_afterNewWeights(t *testing.T) {
 	}
 }
 
+// Every unit orders three more times after a change of the weights. The stratified test ignores that, and so must the outlook.
+func TestOutlook_ignoresTheVarianceBetweenPeriods(t *testing.T) {
+	t.Parallel()
+	detectableDifference := func(moreOrders int) float64 {
+		s := newStory(t, countOrders)
+		s.simulateWave(200, 100, 100)
+		s.revise(func(d *experiment.Definition) { d.Treatments[1].Weight = 4 })
+		a, b := s.exposeNewUnits("a", 100), s.exposeNewUnits("b", 400)
+		s.recordPurchases(s.now(), slices.Concat(a[:50], b[:200], slices.Repeat(slices.Concat(a, b), moreOrders))...)
+		r := testkit.Must(s.ReportWith(t.Context(), "button", report.Settings{Outlook: true}))(t)
+		return r.Outlook.Detectable.Value * r.Metrics[0].Results[0].Shown().Value
+	}
+	if got, want := detectableDifference(3), detectableDifference(0); !(math.Abs(got/want-1) < 0.01) {
+		t.Errorf("the detectable difference is %g orders, want %g", got, want)
+	}
+}
+
+func TestReport_explainsAFilterThatEmptiesTheDenominator(t *testing.T) {
+	t.Parallel()
+	s := newStory(t, func(d *experiment.Definition) {
+		d.Metrics = []experiment.Metric{{Key: "views", Kind: experiment.MetricCount, Event: "view", Filter: `category == "bag"`, Per: "visit"}}
+	})
+	var events []experiment.Event
+	for _, id := range slices.Concat(s.exposeNewUnits("a", 50), s.exposeNewUnits("b", 50)) {
+		for eventType, category := range map[string]string{"view": "bag", "visit": "hat"} {
+			properties := map[string]experiment.Value{"category": experiment.StringValue(category)}
+			events = append(events, experiment.Event{Unit: unit(id), Type: eventType, OccurredAt: s.now(), Properties: properties})
+		}
+	}
+	s.importEvents(t, events...)
+	s.advanceClock(time.Hour)
+	expectText(t, s.readCurrentReport(), "the denominator is 0", "unless the metric has a per_filter")
+}
+
 func TestBreakdown_warnsOfAPropertyThatCameLate(t *testing.T) {
 	t.Parallel()
 	runOnBothEngines(t, nil, func(s *story) {

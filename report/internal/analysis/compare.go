@@ -92,6 +92,7 @@ func (d *Design) compare(metricMethod method, m experiment.Metric, arms []Arm, b
 		}
 		spec.versus = func(other int) testSpec { return comparePair(metricMethod, m, arms[other], t, pooled, byStratum) }
 		spec.factorial, spec.controlReduction = factorial, measureReduction(metricMethod, byStratum, arms[control].No)
+		spec.noDenominator = explainNoDenominator(m, results[control], results[i])
 		var err error
 		if results[i].Comparison, err = d.runComparison(spec); err != nil {
 			return nil, fmt.Errorf("compare treatment %q: %w", t.Key, err)

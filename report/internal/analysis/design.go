@@ -36,6 +36,7 @@ type testSpec struct {
 	isConcentrated   bool       // a few units have most of the denominator of a ratio in one arm
 	isSparse         bool       // so few units make up the sum that the intervals of a mean or a ratio are too narrow
 	contributors     float64    // the result of countContributors; 0 for a quantile
+	noDenominator    string     // why a ratio has no value in one arm, or empty
 	isQuantile       bool
 	isRegressed      bool                    // the effect is adjusted automatically; see regress
 	reduction        float64                 // the share of the variance that the automatic adjustment removes

@@ -1,6 +1,7 @@
 package analysis
 
 import (
+	"cmp"
 	"math"
 	"slices"
 
@@ -149,7 +150,7 @@ func (d *Design) uncorrectedP(c *content.Comparison) stats.Number {
 	case c.Untestable != "":
 		c.Withheld = content.TooFew
 	case !p.Defined:
-		c.Untestable = noVariation
+		c.Untestable = cmp.Or(spec.noDenominator, noVariation)
 	}
 	return p
 }

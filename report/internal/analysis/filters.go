@@ -2,6 +2,7 @@ package analysis
 
 import (
 	"context"
+	"fmt"
 	"slices"
 
 	"github.com/xpd-platform/xpd/experiment"
@@ -16,4 +17,16 @@ func explainEmptyResult(ctx context.Context, s Source, m experiment.Metric, meas
 		return "", nil
 	}
 	return s.ExplainFilter(ctx, m)
+}
+
+// explainNoDenominator returns why the ratio m has no value in one of two groups, or "".
+func explainNoDenominator(m experiment.Metric, control, treatment content.Result) string {
+	if m.Per == "" || control.Value.Defined && treatment.Value.Defined {
+		return ""
+	}
+	text := fmt.Sprintf("the denominator is 0, because a group has no counted event %q", m.Per)
+	if m.PerFilter == "" && (m.Filter != "" || m.Where != nil && len(*m.Where) > 0) {
+		text += "; the metric's filter also applies to the denominator, unless the metric has a per_filter"
+	}
+	return text
 }
