@@ -187,6 +187,10 @@ func checkViewsAgree(t *testing.T, s shop) {
 	for _, text := range []string{v.text, v.page} {
 		checkContains(t, text, "CUPED-adjusted for the 7 days before exposure", "the differences and lifts are adjusted", "0.95 quantile", "units capped at 15.00 EUR per purchase", "cancelled or refunded in full")
 	}
+	lines := s.downloadCSV(t, "/console/experiments/all?wait=1&download=result.csv")
+	if i := slices.Index(lines[0], "Adjusted"); i < 0 || lines[3][i] != "" || lines[4][i] != "yes" {
+		t.Errorf("the file does not mark the lift of sales as adjusted: %q", lines)
+	}
 	plan, err := s.api.Reports().Power(t.Context(), content.PowerQuery{Experiment: "all", Metric: "sales", Lift: 0.1})
 	testkit.NoError(t, err)
 	var text strings.Builder

@@ -18,6 +18,7 @@ type exportValues struct {
 	Baseline                                    string // the control's value in the periods in which the treatment enrolled units
 	P, Likely                                   string // the p-value, and the chance to beat control
 	Verdict                                     string // the value of the content.Finding, followed by any caveat
+	Adjusted                                    string // "yes" if Change includes variance reduction, and otherwise empty
 }
 
 func (f *exportValues) setResult(r content.Result, scale content.Scale) {
@@ -28,6 +29,9 @@ func (f *exportValues) setResult(r content.Result, scale content.Scale) {
 	}
 	if c := r.Comparison; c != nil && c.Stratified != nil {
 		f.Baseline = withoutUnit(scale.Value(c.Stratified.Control))
+	}
+	if c := r.Comparison; c != nil && c.Adjusted != nil {
+		f.Adjusted = "yes"
 	}
 	if c := r.Comparison; c != nil && c.Likely.Defined {
 		f.Likely = strconv.FormatFloat(100*c.Likely.Value, 'f', 1, 64) + " %"
@@ -68,6 +72,7 @@ func (row *Row) StepColumns() string {
 
 // Cells returns all metrics as one table for a download. If parts is not empty, it is the heading of an extra first
 // column with the breakdown's groups. The column names must not change between releases, so they differ from the page's headings.
+// A result with variance reduction has the extra last column Adjusted.
 func (out *Result) Cells(parts string) [][]tables.Cell {
 	const columns = "Metric,Measures,Treatment,Control,Value,Currency,Units,Converted,Weighted,Verdict," +
 		"Against the control,Interval from,Interval to,Change in,p,Likely better,Control in the same periods"
@@ -77,19 +82,25 @@ func (out *Result) Cells(parts string) [][]tables.Cell {
 	for name := range strings.SplitSeq(columns, ",") {
 		head = append(head, text(name))
 	}
-	rows := [][]tables.Cell{head}
+	rows, isAdjusted := [][]tables.Cell{append(head, text("Adjusted"))}, false
 	for _, m := range out.Metrics {
 		for _, r := range m.Rows {
 			f := r.File
+			isAdjusted = isAdjusted || f.Adjusted != ""
 			rows = append(rows, []tables.Cell{
 				text(r.Part), text(m.Name), text(m.What), text(r.Treatment), text(map[bool]string{true: "yes"}[r.Control]),
 				number(f.Value), text(f.Currency), number(f.Units), number(f.Converted), text(f.Weighted), text(f.Verdict),
-				number(f.Change), number(f.Low), number(f.High), text(f.ChangeIn), number(f.P), number(f.Likely), number(f.Baseline),
+				number(f.Change), number(f.Low), number(f.High), text(f.ChangeIn), number(f.P), number(f.Likely), number(f.Baseline), text(f.Adjusted),
 			})
 		}
 	}
-	for i := 0; parts == "" && i < len(rows); i++ {
-		rows[i] = rows[i][1:]
+	for i := range rows {
+		if !isAdjusted {
+			rows[i] = rows[i][:len(head)]
+		}
+		if parts == "" {
+			rows[i] = rows[i][1:]
+		}
 	}
 	return rows
 }
