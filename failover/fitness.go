@@ -113,6 +113,9 @@ func (d *snapshot) findArchiveProblems(r pgcluster.Report) (out []string) {
 	if awaitsArchiveMode(r) {
 		out = append(out, "WAL archiving is off until pgctl restart")
 	}
+	if r.Backups != nil && r.Backups.Overridden {
+		out = append(out, "ALTER SYSTEM overrides archive_mode, archive_command or archive_library")
+	}
 	for _, repository := range b.Plan.Repositories {
 		if r.Backups != nil && !r.Backups.CanUse(repository) {
 			out = append(out, fmt.Sprintf("the backup repository %s is unusable", repository))

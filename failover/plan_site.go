@@ -113,7 +113,8 @@ func PlanSitePromotion(s State, v View, p Policy) SitePlan {
 	case s.Site.Removed:
 		out.Refused = fmt.Sprintf("site %s has removed this site, and would not stop accepting writes: create this site again with empty directories", out.From)
 	case len(candidates) == 0:
-		out.Refused = "no reachable node of this site has data and may be promoted"
+		out.Refused = "no reachable node of this site has data and may be promoted: a node cannot be promoted during its rewind or clone, so start " +
+			"the site's other nodes, bring the other site back, or restore from a backup"
 	default:
 		d.estimateSiteLoss(&out, slices.MaxFunc(candidates, d.compareForTakeover))
 		out.Warnings = slices.Concat(out.Warnings, d.takeoverBlockers(), d.describeSiteFlaws(flawMinor, false), d.warnAboutSubscriptions())

@@ -65,7 +65,7 @@ type BackupReport struct {
 	Bound   uint64 `json:"bound_bytes,omitempty"`   // The limit above which queued WAL is discarded.
 	Gap     Gap    `json:"gap,omitzero"`            // The last WAL gap that this node caused or found.
 
-	Overridden bool `json:"overridden,omitempty"` // True on a primary if ALTER SYSTEM keeps WAL from reaching the repositories.
+	Overridden bool `json:"overridden,omitempty"` // True if ALTER SYSTEM keeps the WAL of this node as primary from reaching the repositories.
 
 	// The repositories in the order of the plan. Nodes of older releases leave them empty.
 	Repositories [MaxRepositories]RepositoryReport `json:"repositories,omitzero"`

@@ -171,6 +171,8 @@ type RestorePreview struct {
 	Tablespaces map[string]string `json:"tablespaces,omitempty"` // The directories of the tablespaces, by OID.
 	Rows        map[string]int64  `json:"later_rows,omitempty"`  // The number of rows after the target in each of xpd's own tables.
 	Warning     string            `json:"warning,omitempty"`
+
+	Recovered int64 `json:"recovered_rows,omitempty"` // The maximum number of lost writes that were recovered after the target.
 }
 
 // Holdings lists the backups and the restorable periods of a repository.

@@ -80,5 +80,16 @@ func (r *Runner) collectLaterData(ctx context.Context, conn *pgx.Conn, out *pgcl
 		rows[t.Name] = n
 	}
 	out.Rows = rows // In a partial result, a table that was not counted would appear to lose no rows.
-	return nil
+	return countRecoveredRows(ctx, conn, out)
+}
+
+// countRecoveredRows counts the lost writes that were recovered after the target. Their own times can precede the target.
+func countRecoveredRows(ctx context.Context, conn *pgx.Conn, out *pgcluster.RestorePreview) error {
+	var hasTable bool
+	if err := conn.QueryRow(ctx, `SELECT to_regclass('public.recovery_count') IS NOT NULL`).Scan(&hasTable); err != nil || !hasTable {
+		return err
+	}
+	return conn.QueryRow(ctx, `
+SELECT coalesce(sum(c.rows), 0)::int8 FROM public.recovery_count c JOIN public.recovery r ON r.id = c.recovery
+WHERE c.outcome = 'recovered' AND coalesce(r.finished_at, 'infinity') > $1`, out.Target.At).Scan(&out.Recovered)
 }

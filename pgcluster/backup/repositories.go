@@ -16,7 +16,7 @@ type repositoryState struct {
 	pgcluster.RepositoryReport
 
 	problem         string            // why the node cannot use the repository
-	overridden      bool              // the problem is errOverridden
+	overridden      bool              // ALTER SYSTEM has overridden an archiving setting
 	system          string            // the system identifier of the cluster that the repository belongs to
 	verified        pgcluster.Catalog // the result of the last check of the WAL archive
 	verifyRequested bool              // List has requested a background check of the WAL archive

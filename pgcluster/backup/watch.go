@@ -1,14 +1,14 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"path/filepath"
 	"strconv"
+	"strings"
 	"time"
-
-	"github.com/jackc/pgx/v5"
 
 	"github.com/xpd-platform/xpd/pgcluster"
 )
@@ -120,14 +120,17 @@ func (w *watcher) step(ctx context.Context, g Goal) {
 		return
 	}
 	repo, primary := b.plan.Repositories[w.repository-1], g.Primary == r.Node
+	override := w.checkArchiveOverrides() // On a standby, an override only makes the node unfit to be primary.
+	if (override != nil) != r.repositoryState(repo).overridden {
+		r.updateRepository(repo, func(s *repositoryState) { s.overridden = override != nil })
+		w.next = time.Time{}
+	}
 	if !w.isDue(g, bundleDigest(b.plan, b.creds, r.Secret), repo) {
 		return
 	}
 	newest, err := checkRepository(ctx, b, w.repository, g, primary && r.Report().SystemID == g.System)
 	if err == nil && primary {
-		if err = w.backfillWAL(ctx, b, g.Lineage); err == nil {
-			err = w.checkArchiveOverrides(ctx)
-		}
+		err = cmp.Or(w.backfillWAL(ctx, b, g.Lineage), override)
 	}
 	if err == nil {
 		err = w.verify(ctx, b, primary)
@@ -140,7 +143,6 @@ func (w *watcher) step(ctx context.Context, g Goal) {
 		w.next, w.nextVerify = time.Now().Add(failedCheckInterval), time.Time{}
 	}
 	r.updateRepository(repo, func(s *repositoryState) {
-		s.overridden = errors.Is(err, errOverridden)
 		if s.Usable = err == nil; s.Usable {
 			s.system, s.Timeline = g.System, newest
 		}
@@ -213,17 +215,14 @@ func (w *watcher) backfillWAL(ctx context.Context, b *backrest, l pgcluster.Line
 	return nil
 }
 
-var errOverridden = errors.New("ALTER SYSTEM has overridden")
-
-// checkArchiveOverrides returns errOverridden if ALTER SYSTEM has overridden an archiving setting.
-func (w *watcher) checkArchiveOverrides(ctx context.Context) error {
-	var setting string
-	_ = w.r.withNode(ctx, w.r.Node, func(conn *pgx.Conn) error { // other checks detect a server that does not respond
-		return conn.QueryRow(ctx, `SELECT name FROM pg_file_settings WHERE name IN ('archive_mode', 'archive_command', 'archive_library')
-			AND sourcefile LIKE '%/postgresql.auto.conf'`).Scan(&setting)
-	})
-	if setting != "" {
-		return fmt.Errorf("%w %s, so WAL is not archived to the repository: run ALTER SYSTEM RESET %[2]s", errOverridden, setting)
+// checkArchiveOverrides returns an error if ALTER SYSTEM has overridden an archiving setting.
+func (w *watcher) checkArchiveOverrides() error {
+	content, _ := w.r.owner.ReadFile(filepath.Join(w.r.Data, "postgresql.auto.conf")) // The data directory may not exist.
+	for line := range strings.Lines(string(content)) {
+		name, _, _ := strings.Cut(line, "=")
+		if name = strings.ToLower(strings.TrimSpace(name)); name == "archive_mode" || name == "archive_command" || name == "archive_library" {
+			return fmt.Errorf("ALTER SYSTEM has overridden %s, so WAL is not archived to the repository: run ALTER SYSTEM RESET %[1]s", name)
+		}
 	}
 	return nil
 }

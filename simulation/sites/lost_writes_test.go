@@ -283,8 +283,10 @@ func TestLostWrites_ofApplicationTable(t *testing.T) { //nolint:paralleltest // 
 		return count
 	}
 	inShop("n1", "CREATE TABLE public.orders (id int PRIMARY KEY)")
+	l := b.startButton("n1")
 	b.archiveWAL("n1")
 	testkit.NoError(t, b.KillNode(t.Context(), "n2"))
+	b.visitAll(l, "n1", 0, 1)
 	inShop("n1", "INSERT INTO public.orders VALUES (1), (2)")
 	testkit.NoError(t, b.KillNode(t.Context(), "n1"))
 	testkit.NoError(t, b.StartNode("n2"))
@@ -292,6 +294,7 @@ func TestLostWrites_ofApplicationTable(t *testing.T) { //nolint:paralleltest // 
 	if count := inShop("n2", "INSERT INTO public.orders VALUES (3)"); count != 1 {
 		t.Fatalf("the promoted site has %d orders, want 1", count)
 	}
+	beforeRecovery := time.Now().UTC()
 	b.pgctl(west, "backup create")
 
 	testkit.NoError(t, b.StartNode("n1"))
@@ -307,4 +310,7 @@ func TestLostWrites_ofApplicationTable(t *testing.T) { //nolint:paralleltest // 
 	}
 	b.pgctl(west, "backup test")
 	b.expectOutput(west, "backup list", "to now")
+
+	b.pgctl(west, "site remove --yes") // A restore of the cluster needs a single site.
+	b.expectOutput(west, "restore --cluster --dry-run --at "+beforeRecovery.Format(time.RFC3339Nano), "xpd has recovered up to 3 rows")
 }

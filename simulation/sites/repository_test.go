@@ -64,6 +64,11 @@ func TestSwitchover_toSiteThatDoesNotArchive(t *testing.T) { //nolint:parallelte
 	b.pgctl(west, "restart --all --yes")
 	b.await("a new backup opens a new period", func() bool { return !strings.Contains(b.tryPgctl(west, "backup list"), "FAILED") })
 	b.expectOutput(west, "backup list", "to now")
+
+	b.expectQuery("n1", "ALTER SYSTEM SET archive_command = '/bin/true'", "")
+	b.awaitOutput(west, "site switchover --dry-run", "refused: site east is not ready: on n1, ALTER SYSTEM overrides")
+	b.expectQuery("n1", "ALTER SYSTEM RESET archive_command", "")
+	b.await("the switchover is possible again", func() bool { return !strings.Contains(b.tryPgctl(west, "site switchover --dry-run"), "FAILED") })
 }
 
 // subscribe makes n1 subscribe to the table t of a new cluster, and returns that cluster.

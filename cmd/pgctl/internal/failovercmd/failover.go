@@ -54,6 +54,9 @@ func (c *Failover) Run(ctx context.Context, env *command.Env) error {
 		return fmt.Errorf("the failover did not complete as planned, and ended with the event %q: %s", event.Kind, event.Reason)
 	}
 	fmt.Fprint(env.Err, DescribePromotion(ctx, env))
+	if event.Lost != nil {
+		fmt.Fprint(env.Err, "The real loss can be larger. When a lost node returns, xpd recovers its\n  assignments, exposures, events and merges: see pgctl lost-writes.\n")
+	}
 	return nil
 }
 

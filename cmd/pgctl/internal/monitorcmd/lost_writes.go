@@ -3,6 +3,7 @@ package monitorcmd
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"strings"
 	"time"
@@ -10,6 +11,7 @@ import (
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/cmd/internal/output"
 	"github.com/xpd-platform/xpd/cmd/pgctl/internal/command"
+	"github.com/xpd-platform/xpd/cmd/pgctl/internal/exitcode"
 	"github.com/xpd-platform/xpd/internal/lostwrites/wire"
 	"github.com/xpd-platform/xpd/internal/words"
 )
@@ -27,7 +29,10 @@ func (c *LostWrites) Run(ctx context.Context, env *command.Env) error {
 	ctx, cancel := env.WithTimeout(ctx, command.ReadTimeout)
 	defer cancel()
 	recoveries, err := env.Writer.WriteRecoveries(ctx)
-	if err != nil {
+	if errors.Is(err, context.DeadlineExceeded) {
+		return exitcode.Error{Code: exitcode.Unknown, Err: fmt.Errorf("cannot read the recoveries, which are stored on the primary: %w\n"+
+			"Run pgctl doctor to see why, and which nodes have rows to upload", err)}
+	} else if err != nil {
 		return env.ExplainReadError(err)
 	}
 	if len(recoveries) == 0 {

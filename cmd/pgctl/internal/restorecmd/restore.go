@@ -152,6 +152,10 @@ func previewText(p pgcluster.RestorePreview, replacesCluster bool) string {
 			words.CountNoun(p.Rows["assignment"], "assignment"), words.CountNoun(p.Rows["exposure"], "exposure"), words.CountNoun(p.Rows["event"], "event"))
 		display.WriteWrapped(&b, "  ", "Events that xpd import archived has restored since that point are lost too, but are not counted here. Import their files again afterward.")
 	}
+	if p.Recovered > 0 {
+		display.WriteWrapped(&b, "  ", "WARNING: xpd has recovered up to %s of lost writes since that point (see pgctl lost-writes). "+
+			"The restore discards these rows too, even if they were acknowledged earlier, and xpd does not recover them again.", words.CountNoun(p.Recovered, "row"))
+	}
 	display.WriteWrapped(&b, "  ", "Share links that were revoked and sinks that were deleted since that point return. The restore names them when it ends.")
 	display.WriteWrapped(&b, "  ", "The cluster keeps serving requests while one node restores the backup. "+
 		"The cluster is then unavailable until the restored copy has started and any synchronous standby has cloned it. Logical replication slots are lost. "+

@@ -68,7 +68,8 @@ func (c *Recover) Run(ctx context.Context, s command.Streams) (err error) {
 	if err := raftstore.Recover(node, dir, voters, logger); err != nil {
 		return err
 	}
-	fmt.Fprintf(s.Out, "Done. Start xpd on %s, then remove the lost nodes with pgctl node remove.\n", joinMemberIDs(voters))
+	fmt.Fprintf(s.Out, "Done. Start xpd on %s. Remove a lost node with pgctl node remove only if its disk is unusable.\n"+
+		"To recover the latest writes of a lost node, delete the directory raft in its node directory, and only then start its xpd.\n", joinMemberIDs(voters))
 	return nil
 }
 

@@ -80,12 +80,12 @@ func (b batch) write(ctx context.Context, fn pgtx.Func) error {
 	})
 }
 
-// setOutcomes sets the outcome of the rows that satisfy a condition to the value of an expression.
+// setOutcomes sets the outcome of the rows that satisfy a condition to the value of an expression. The planner takes a new recovery
+// for one row, so the statement must be fast with any order of the join.
 func (b batch) setOutcomes(ctx context.Context, tx pgx.Tx, condition, outcome string) error {
 	_, err := tx.Exec(ctx, `
-UPDATE lost_write w SET outcome = found.outcome
-FROM (SELECT l.no, (`+outcome+`)::text AS outcome FROM lost_write l `+b.kind.joinSQL+` WHERE `+condition+` OFFSET 0) found
-WHERE w.recovery = $1 AND w.no = found.no`, b.args()...)
+WITH found AS MATERIALIZED (SELECT l.no, (`+outcome+`)::text AS outcome FROM lost_write l `+b.kind.joinSQL+` WHERE `+condition+`)
+UPDATE lost_write l SET outcome = found.outcome FROM found WHERE `+inBatchSQL+` AND l.no = found.no`, b.args()...)
 	return err
 }
 

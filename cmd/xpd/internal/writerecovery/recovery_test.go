@@ -222,6 +222,9 @@ func TestSpool_discardsRowsAfterRestore(t *testing.T) {
 	lost, current, h := startExperiment(t).fork()
 	lost.assign("discarded")
 	spool := lost.save(h)
+	if findings := spool.Findings(); len(findings) != 1 || !strings.Contains(findings[0].Problem, "has saved 1 row") {
+		t.Errorf("the findings are %+v, want the saved row", findings)
+	}
 	for _, restoredEpoch := range []uint64{h.Epoch + 1, 0} {
 		if isDone, err := spool.UploadPending(t.Context(), pgtest.DB{Pool: current.pool}, restoredEpoch); !isDone || err != nil {
 			t.Errorf("UploadPending() = %t, %v; want true", isDone, err)

@@ -21,6 +21,7 @@ import (
 	"github.com/xpd-platform/xpd/internal/atomicfile"
 	"github.com/xpd-platform/xpd/internal/finding"
 	"github.com/xpd-platform/xpd/internal/lostwrites"
+	"github.com/xpd-platform/xpd/internal/words"
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
@@ -45,7 +46,24 @@ type manifest struct {
 
 // NewSpool returns the spool of the node with the given node directory.
 func NewSpool(nodeDir string, node pgcluster.NodeID, log *slog.Logger) *Spool {
-	return &Spool{dir: filepath.Join(nodeDir, "lost-writes"), node: node, log: log, saved: make(chan struct{}, 1)}
+	s := &Spool{dir: filepath.Join(nodeDir, "lost-writes"), node: node, log: log, saved: make(chan struct{}, 1)}
+	s.reportPending()
+	return s
+}
+
+// reportPending announces the saved rows, because Run starts only once the node reaches a primary.
+func (s *Spool) reportPending() {
+	var rows int64
+	pending, _ := s.listPending() // Run reports the error.
+	for _, m := range pending {
+		rows += m.Rows
+	}
+	if rows > 0 {
+		s.problem.Store(&finding.Finding{
+			Code: codeUnfinished, Severity: finding.SeverityNotice, Problem: "the node has saved " + words.CountNoun(rows, "row") + " of lost writes in " + s.dir,
+			Do: "keep that directory; xpd uploads the rows as soon as the node reaches a primary",
+		})
+	}
 }
 
 func (s *Spool) rowsPath(id string) string     { return filepath.Join(s.dir, id+".rows") }
@@ -79,6 +97,7 @@ func (s *Spool) Save(ctx context.Context, conn *pgx.Conn, h lostwrites.History) 
 		return err
 	}
 	s.log.WarnContext(ctx, "saved the writes that the new primary may lack; pgctl lost-writes shows their recovery", "recovery", h.ID, "rows", rows)
+	s.reportPending()
 	select {
 	case s.saved <- struct{}{}:
 	default:

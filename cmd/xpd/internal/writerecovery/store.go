@@ -121,8 +121,8 @@ func (b batch) storeExposures(ctx context.Context) error {
 
 // voidEventsSQL voids the stored events that the lost history had voided.
 const voidEventsSQL = `
-UPDATE event e SET type = l.data ->> 'type' FROM lost_write l
-WHERE ` + isPendingSQL + ` AND l.data ->> 'type' LIKE '(%' AND e.id = (l.data ->> 'id')::uuid AND l.data ->> 'type' = '(' || e.type || ')'`
+WITH voided AS MATERIALIZED (SELECT (data ->> 'id')::uuid AS id, data ->> 'type' AS type FROM lost_write l WHERE ` + isPendingSQL + ` AND data ->> 'type' LIKE '(%')
+UPDATE event e SET type = v.type FROM voided v WHERE e.id = ANY (ARRAY(SELECT id FROM voided)) AND e.id = v.id AND v.type = '(' || e.type || ')'`
 
 func (b batch) storeEvents(ctx context.Context) error {
 	err := b.write(ctx, func(ctx context.Context, tx pgx.Tx) error {

@@ -20,7 +20,7 @@ import (
 )
 
 const (
-	codeUnfinished finding.Code = "XPD-D130" // A node cannot upload its lost writes.
+	codeUnfinished finding.Code = "XPD-D130" // A node has not yet uploaded its lost writes.
 	codeRecovered  finding.Code = "XPD-D131" // A node has returned with lost writes.
 )
 

@@ -55,7 +55,7 @@ func (s *Spool) Run(ctx context.Context, db pgtx.DB, restoredEpoch func() uint64
 	return nil
 }
 
-// Findings reports an upload that keeps failing.
+// Findings reports the saved rows that have not reached a primary.
 func (s *Spool) Findings() []finding.Finding {
 	if f := s.problem.Load(); f != nil {
 		return []finding.Finding{*f}
