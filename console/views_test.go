@@ -191,6 +191,8 @@ func checkViewsAgree(t *testing.T, s shop) {
 	if i := slices.Index(lines[0], "Adjusted"); i < 0 || lines[3][i] != "" || lines[4][i] != "yes" {
 		t.Errorf("the file does not mark the lift of sales as adjusted: %q", lines)
 	}
+	const breakdown, note = "/console/experiments/all/breakdown?wait=1&by=unit:returning&metric=", "adjusted for behavior before exposure (CUPED)"
+	checkContains(t, s.readPageText(breakdown+"sales-EUR"), note)
 	plan, err := s.api.Reports().Power(t.Context(), content.PowerQuery{Experiment: "all", Metric: "sales", Lift: 0.1})
 	testkit.NoError(t, err)
 	var text strings.Builder

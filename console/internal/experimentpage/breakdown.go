@@ -147,6 +147,10 @@ func (p *breakdownPage) fill(r content.Report, unit, metricKey string) {
 		}
 		p.Metric.Rows, effects = append(p.Metric.Rows, rows...), append(effects, partEffects...)
 	}
+	if slices.ContainsFunc(p.Metric.Rows, func(r results.Row) bool { return r.File.Adjusted != "" }) {
+		p.Metric.Notes = append(p.Metric.Notes, "The values are unadjusted. In groups with enough units and history, the differences and lifts are "+
+			"adjusted for behavior before exposure (CUPED).")
+	}
 	p.Metric.PlotEffects(effects, scale)
 	p.addFindings(r, overall)
 }
