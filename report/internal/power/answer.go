@@ -285,6 +285,6 @@ func (p *PastExperiment) describeMatchedDay(key string, plannedDays int) string 
 	if elapsed > time.Duration(plannedDays)*day-day/2 {
 		return text + "The stated baseline is for a run of " + planned + "."
 	}
-	return text + fmt.Sprintf("%s did not enroll for %s, so the stated baseline is from %s after its launch, which usually overestimates the sample size.",
+	return text + fmt.Sprintf("%s did not enroll for %s, so the stated baseline is from %s after its launch, which can overestimate the sample size.",
 		key, planned, words.CoarseDuration(elapsed))
 }
