@@ -145,7 +145,7 @@ func pluralize(n int64, noun string) string {
 func (e Events) bind(t *tabular.Table) (parser[client.ImportedEvent], error) {
 	p := &eventParser{e: e}
 	var errs [8]error
-	p.properties, errs[5] = newPropertyColumns(t, e.mappedColumns(), e.PropertyColumns)
+	p.properties, errs[5] = newPropertyColumns(t, e.mappedColumns(), e.PropertyColumns, e.mark())
 	p.unitColumn, errs[0] = newUnitColumn(t, e.UnitType, e.UnitColumn, e.Reading)
 	p.id, errs[1] = findOptional(t, e.IDColumn)
 	p.item = itemColumn{name: e.ItemColumn, exact: e.ExactIDs}

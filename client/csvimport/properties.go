@@ -27,6 +27,8 @@ type propertyColumns struct {
 
 	mappedIndexes []int // the columns that are mapped to other fields
 
+	mark cells.Mark // the configured decimal mark
+
 	// found holds the names of the properties that were read.
 	found    map[string]bool
 	dropped  int64 // the number of invalid properties that were dropped
@@ -44,8 +46,8 @@ type propertyColumn struct {
 
 // newPropertyColumns finds the property columns of t. It skips the columns in mappedColumns, which are mapped to other
 // fields. The columns in requested are properties regardless of their names.
-func newPropertyColumns(t *tabular.Table, mappedColumns, requested []string) (*propertyColumns, error) {
-	p := &propertyColumns{object: -1, mapped: map[string]bool{}, found: map[string]bool{}, keptAsText: map[string]string{}}
+func newPropertyColumns(t *tabular.Table, mappedColumns, requested []string, mark cells.Mark) (*propertyColumns, error) {
+	p := &propertyColumns{object: -1, mark: mark, mapped: map[string]bool{}, found: map[string]bool{}, keptAsText: map[string]string{}}
 	for _, name := range mappedColumns {
 		if index, err := findOptional(t, name); err == nil {
 			p.mappedIndexes = append(p.mappedIndexes, index)
@@ -198,6 +200,9 @@ func (p *propertyColumns) remarks() []string {
 
 // parseCell returns the value of a property's cell, and notes the first untyped cell that resembles a value of another type.
 func (p *propertyColumns) parseCell(name, cell string, cellType tabular.CellType) experiment.Value {
+	if cellType == tabular.Untyped {
+		cell = cells.UseDecimalPoint(cell, p.mark)
+	}
 	switch v := cells.ParseProperty(cell, cellType).(type) {
 	case bool:
 		return experiment.BoolValue(v)
@@ -209,17 +214,28 @@ func (p *propertyColumns) parseCell(name, cell string, cellType tabular.CellType
 		cell = v
 	}
 	if cellType == tabular.Untyped && p.keptAsText[name] == "" {
-		if similar := findSimilarLiteral(cell); similar != cell {
-			p.keptAsText[name] = fmt.Sprintf("values of the property %s such as %.40q stay text, so a filter for %.40s does not match them", name, cell, similar)
+		if note := p.describeText(name, cell); note != "" {
+			p.keptAsText[name] = note
 		}
 	}
 	return experiment.StringValue(cell)
 }
 
+// describeText returns a note on an untyped cell that stays text although it resembles a number, and otherwise "".
+func (p *propertyColumns) describeText(name, cell string) string {
+	if withPoint := cells.UseDecimalPoint(cell, cells.Comma); withPoint != cell && p.mark == cells.MarkUnknown {
+		return fmt.Sprintf("values of the property %s such as %.40q stay text: to read that value as %.40s, pass --decimal-mark comma", name, cell, withPoint)
+	}
+	if similar := findSimilarLiteral(cell); similar != cell {
+		return fmt.Sprintf("values of the property %s such as %.40q stay text, so a filter for %.40s does not match them", name, cell, similar)
+	}
+	return ""
+}
+
 // findSimilarLiteral returns 2.1 for 2.10. It returns the cell itself if that resembles no decimal number.
 func findSimilarLiteral(cell string) string {
 	if strings.Trim(cell, "-.0123456789") == "" && json.Valid([]byte(cell)) {
-		return cells.SpellProperty(cell, tabular.TypeNumber)
+		return cells.SpellProperty(cell, tabular.TypeNumber, cells.Point)
 	}
 	return cell
 }
@@ -228,7 +244,7 @@ func findSimilarLiteral(cell string) string {
 func (p *propertyColumns) normalize(row tabular.Row) {
 	for _, c := range p.single {
 		if !slices.Contains(p.mappedIndexes, c.index) {
-			row.Fields[c.index] = cells.SpellProperty(row.Fields[c.index], row.Types.At(c.index))
+			row.Fields[c.index] = cells.SpellProperty(row.Fields[c.index], row.Types.At(c.index), p.mark)
 		}
 	}
 }

@@ -89,3 +89,29 @@ func TestImportEvents_untypedPropertiesPrintAsInTheFile(t *testing.T) {
 		t.Errorf("preview:\n%s\nwant the note: %s", got, note)
 	}
 }
+
+func TestImportEvents_propertiesFollowTheDecimalMark(t *testing.T) {
+	t.Parallel()
+	e := csvimport.Events{UnitType: "user", UnitColumn: "user", Type: "visit", PropertyColumns: []string{"p"}}
+	const note = `values of the property p such as "2,5" stay text: to read that value as 2.5, pass --decimal-mark comma`
+	if got := previewImport(t, writeInput(t, "user;p\na;2,5\n"), e); !strings.Contains(got, note) {
+		t.Errorf("preview:\n%s\nwant the note: %s", got, note)
+	}
+	e.DecimalMark = "comma"
+	for cell, want := range map[string]string{
+		"2,5": `2.5`, "-0,25": `-0.25`, "1.200": `1200`, "1.200.000,5": `1200000.5`, "800": `800`, "19,90": `"19.90"`,
+		"2.10": `"2.10"`, "01,5": `"01,5"`, "1,2,3": `"1,2,3"`, "192.168.100.200": `"192.168.100.200"`,
+	} {
+		if got := previewImport(t, writeInput(t, "user;p\na;"+cell+"\n"), e); !strings.HasPrefix(got, "a: visit, now, p "+want+"; ") {
+			t.Errorf("the cell %s gives\n%s\nwant %s", cell, got, want)
+		}
+	}
+
+	o := writeInput(t, `{"user":"17.0","p":1.125}`)
+	result, err := csvimport.ImportEvents(t.Context(), newMemoryService(), o, e)
+	wantResult(t, result, err, csvimport.Result{Lines: 1, Rejected: 1})
+	o.File, o.Rejects, e.ExactIDs = o.Rejects, o.Rejects+".2", true
+	if got := previewImport(t, o, e); !strings.Contains(got, "p 1.125; ") {
+		t.Errorf("the rejected number 1.125 gives\n%s", got)
+	}
+}

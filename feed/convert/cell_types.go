@@ -57,7 +57,7 @@ func (c *cursor) spellProperties(l Line, stored []string) {
 	}
 	for _, index := range properties {
 		if !slices.Contains(others, index) {
-			stored[index] = cells.SpellProperty(l.Cells[index], l.typeAt(index))
+			stored[index] = cells.SpellProperty(l.Cells[index], l.typeAt(index), c.cellParser.mark)
 		}
 	}
 }

@@ -3,6 +3,7 @@ package cells
 import (
 	"encoding/json"
 	"math"
+	"regexp"
 	"strconv"
 	"strings"
 
@@ -54,10 +55,28 @@ func parseTypedNumber(cell string) any {
 	return cell
 }
 
-// SpellProperty returns an untyped cell whose property value equals that of the given cell.
-func SpellProperty(cell string, cellType tabular.CellType) string {
+// commaNumber matches a number with a decimal comma, or with points between its thousands. Four groups without a comma do not match,
+// because they are more often an IP address.
+var commaNumber = regexp.MustCompile(`^-?((0|[1-9]\d*|[1-9]\d{0,2}(\.\d{3})+),\d+|[1-9]\d{0,2}(\.\d{3}){1,2})$`)
+
+// UseDecimalPoint returns an untyped cell of a file with the given decimal mark as a file with decimal points would have the cell. With
+// Comma, 1.200,5 becomes 1200.5. Cells that are no numbers in the file's notation, such as the version 2.10, do not change.
+func UseDecimalPoint(cell string, mark Mark) string {
+	if mark != Comma || !commaNumber.MatchString(cell) {
+		return cell
+	}
+	return strings.Replace(strings.ReplaceAll(cell, ".", ""), ",", ".", 1)
+}
+
+// SpellProperty returns an untyped cell whose property value equals that of the given cell, in a file with the given decimal mark.
+func SpellProperty(cell string, cellType tabular.CellType, mark Mark) string {
 	if cellType == tabular.Untyped || cellType == tabular.TypeText {
 		return cell
 	}
-	return property.Format(ParseProperty(cell, cellType))
+	value := ParseProperty(cell, cellType)
+	text := property.Format(value)
+	if _, isFloat := value.(float64); isFloat && UseDecimalPoint(text, mark) != text {
+		return strings.Replace(text, ".", ",", 1)
+	}
+	return text
 }
