@@ -16,7 +16,7 @@ func TestStartPage_showsExclusionsAndTheirSchedules(t *testing.T) {
 	exclusion.Schedule = []experiment.RolloutStep{{At: time.Now().AddDate(50, 0, 0), Percent: 100}}
 	s.putChat(t, exclusion, experiment.FlagRule{Experiment: "trial"})
 	s.draftChatTest(t)
-	checkShows(t, s.get("/console/experiments/trial/steps/start"), "Excluded by rule 1 of the flag", `<code>country == "US"</code>`,
+	checkShows(t, s.get("/console/experiments/trial/steps/start"), "Excluded by rule 1 of the flag", "whose country is", "“US”",
 		"Above the experiment, rule 1 goes from 0 % to 100 %")
 }
 

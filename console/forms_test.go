@@ -137,7 +137,7 @@ func TestRuleBuilder_segmentsAlternativesAndRemoval(t *testing.T) {
 		condition.Set("do", "add-condition eligible")
 		page = b.resubmit(path, page, condition, http.StatusOK)
 	}
-	checkPageShows(t, page, `(vip == true || contry == "DE") && !segment("staff")`, "has not received the attribute <b>contry</b>")
+	checkPageShows(t, page, `(vip == true || contry == "DE") && !segment("staff")`, "has not received the attribute “contry”")
 	remove := html.UnescapeString(regexp.MustCompile(`value="([^"]*)" aria-label="Remove condition contry`).FindStringSubmatch(page)[1])
 	checkPageShows(t, b.resubmit(path, page, url.Values{"do": {remove}, "eligible": {"a && b"}}, http.StatusUnprocessableEntity), "No condition was removed")
 	page = b.resubmit(path, page, url.Values{"do": {remove}}, http.StatusOK)

@@ -203,7 +203,7 @@ func editSegments(t *testing.T, s shop) {
 	checkPageShows(t, s.sendFile(list, "ids.csv", "anna;Bonn\r\nbob;Berlin\r\n", form).Body.String(), "Line 1 has several columns")
 	preview := s.sendFile(list, "ids.csv", "\ufeffcity,user_id\r\nBonn,\"anna\"\r\nBerlin,bob\r\n", form)
 	checkSaved(t, s.resubmitForm(list, preview, url.Values{"confirm": {"list"}}))
-	checkContains(t, s.readPageText("/console/segments/staff"), "all units that match age > 7 , and the units on its ID list (3)")
+	checkContains(t, s.readPageText("/console/segments/staff"), "all units whose age is greater than 7 , and the units on its ID list (3)")
 }
 
 func excludeUnits(t *testing.T, s shop) {
@@ -276,7 +276,7 @@ func uploadDefinitionFiles(t *testing.T, s shop) {
 	testkit.NoError(t, err)
 	w = s.resubmitForm(path, w, url.Values{"do": {"apply"}})
 	checkPageShows(t, w.Body.String(), "have changed since the preview", "change segment filed")
-	checkContains(t, s.readPageText("/console/segments/filed"), "all units that match age > 7")
+	checkContains(t, s.readPageText("/console/segments/filed"), "all units whose age is greater than 7")
 	checkPageShows(t, s.resubmitForm(path, w, url.Values{"do": {"apply"}}).Body.String(), "<h2>Changes applied</h2>")
 	checkOmits(t, s.readPageText("/console/segments/filed"), "all units that match")
 }

@@ -116,6 +116,6 @@ func TestExperiment_keepsTheAudienceOfAStoppedRun(t *testing.T) {
 	_, err = s.store.ReviseExperiment(t.Context(), d, 0) // A bias would be refused.
 	testkit.NoError(t, err)
 	text := s.readPageText("/console/experiments/over?wait=1&tab=setup")
-	checkContains(t, text, "of all users were enrolled", `A new run would enroll`, `who match country == "DE"`)
+	checkContains(t, text, "of all users were enrolled", `A new run would enroll`, `whose country is “DE”`)
 	checkOmits(t, text, "biases the results")
 }

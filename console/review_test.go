@@ -32,7 +32,7 @@ func TestReview_showsWhatGoesLiveAndRejects(t *testing.T) {
 	approver, owner, viewer := s, s, s
 	approver.browser, owner.browser, viewer.browser = s.signInAs(t, "experimenter"), s.signInAs(t, "owner:search"), s.signInAs(t, "viewer")
 	plan := []string{
-		"2.5 % of all users in the audience are enrolled", "5 % from", `Only users who match country == "DE"`, "Only users in the experiment mine",
+		"2.5 % of all users in the audience are enrolled", "5 % from", `Only users whose country is “DE”`, "Only users in the experiment mine",
 		"new : 75 % of enrolled users fee = 7", "Goal: buyers.", "Guardrail: errors.", "A decrease counts as harm and pauses", "No “purchse” event",
 	}
 	_, section, _ := strings.Cut(approver.readPageText(page), "What goes live with version 1")

@@ -9,6 +9,7 @@ import (
 	"github.com/xpd-platform/xpd/console/internal/display"
 	"github.com/xpd-platform/xpd/console/internal/experimentlist"
 	"github.com/xpd-platform/xpd/console/internal/forms"
+	"github.com/xpd-platform/xpd/console/internal/rulebuilder"
 	"github.com/xpd-platform/xpd/console/internal/web"
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/internal/words"
@@ -39,6 +40,8 @@ func templateFuncs(files web.StaticAssets) template.FuncMap {
 		},
 		"slots":  func(n int) string { return display.Percent(float64(n) / experiment.SlotCount) },
 		"harmed": experimentlist.HarmedGuardrails,
+
+		"describeRule": rulebuilder.Describe,
 
 		"isLong":    func(v experiment.Value) bool { return v.Abbreviate() != v.Literal() },
 		"fullValue": forms.FormatFlagInput,

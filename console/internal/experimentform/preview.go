@@ -58,6 +58,7 @@ func newPreview(ctx context.Context, v *web.Visit, p *formPage, def experiment.D
 		Changes: changeview.NewChanges(e.Changes), Biased: len(experiment.Biased(e.Changes)) > 0,
 		Launch: launch.LoadSummary(ctx, v, stored), Warnings: append(p.rewrittenNumbers(), describePastRampSteps(def, p.Was, v.Server.Now(), v.Zone)...),
 	}
+	out.Warnings = append(out.Warnings, p.Choices.WarnAboutAttributes(def.Eligible)...)
 	if p.Rate != "" && p.Lift != "" && def.PlannedUnits == 0 {
 		out.Warnings = append(out.Warnings, "No sample size is planned. To use the baseline rate and the effect that you entered, click “Calculate sample size”.")
 	}

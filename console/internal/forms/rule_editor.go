@@ -104,9 +104,9 @@ func PressedBuilderButton(v *web.Visit) bool {
 type RuleEditor struct {
 	Rule, Attribute, Operator, Value, Segment, Join Input
 
-	AddLabel   string       // of the button that adds the condition
-	Outline    *ruleOutline // nil if the rule is empty or invalid
-	Unreceived []string     // the rule's attributes that no request has had
+	AddLabel string       // of the button that adds the condition
+	Outline  *ruleOutline // nil if the rule is empty or invalid
+	Warnings []string     // about the rule's attributes
 }
 
 // ruleOutline is a condition with its Remove button, or a group of conditions.
@@ -149,17 +149,34 @@ func (c Choices) RuleEditor(rule Input) RuleEditor {
 		e.Attribute.Label, e.Attribute.List, e.Operator.Label, e.Value.Label = "Event property", "", "Comparison", "Property value"
 		e.Join.Label, e.AddLabel = "Join to the filter with", "Add to filter"
 	}
-	compiled, err := targeting.Compile(rule.Value)
-	if err != nil {
-		return e
-	}
-	e.Outline = new(newRuleOutline(rulebuilder.Parse(rule.Value), removeButtonPrefix(rule.Name, rule.Value)))
-	if len(c.received.Attributes) > 0 { // Before the first request, every name is unknown.
-		e.Unreceived = slices.DeleteFunc(compiled.Attributes(), func(name string) bool {
-			return slices.ContainsFunc(c.received.Attributes, func(a experiment.ReceivedName) bool { return a.Name == name })
-		})
+	if _, err := targeting.Compile(rule.Value); err == nil {
+		e.Outline = new(newRuleOutline(rulebuilder.Parse(rule.Value), removeButtonPrefix(rule.Name, rule.Value)))
+		e.Warnings = c.WarnAboutAttributes(rule.Value)
 	}
 	return e
+}
+
+// WarnAboutAttributes returns a warning for each attribute of the rules that no request has had. Before the first request with
+// attributes, every name is unknown, so there is a warning only for a name that is probably meant as the unit's ID.
+func (c Choices) WarnAboutAttributes(rules ...string) (warnings []string) {
+	var names []string
+	for _, rule := range rules {
+		if compiled, err := targeting.Compile(rule); err == nil && !c.isForFilters {
+			names = append(names, compiled.Attributes()...)
+		}
+	}
+	slices.Sort(names)
+	for _, name := range slices.Compact(names) {
+		warning := "xpd has not received the attribute “" + name + "”, so its condition may match nobody. "
+		switch {
+		case slices.ContainsFunc(c.received.Attributes, func(a experiment.ReceivedName) bool { return a.Name == name }):
+		case slices.Contains([]string{"id", "userid", "unitid"}, strings.ToLower(strings.ReplaceAll(name, "_", ""))):
+			warnings = append(warnings, warning+"To select by ID, write "+rulebuilder.UnitID+" instead.")
+		case len(c.received.Attributes) > 0:
+			warnings = append(warnings, warning+"Check the spelling.")
+		}
+	}
+	return warnings
 }
 
 // listSegmentOptions returns the choices of a builder's segment input, or nil if there are no segments.

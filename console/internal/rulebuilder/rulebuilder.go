@@ -64,6 +64,9 @@ func Operators() []Operator {
 // FitsFilter reports whether the filter of a metric can use o.
 func (o Operator) FitsFilter() bool { return o.operand != textValue && o.operand != elementValue }
 
+// UnitID is the expression for the unit's ID, which the builder accepts in place of an attribute.
+const UnitID = "unit.id"
+
 // Condition is the input of the builder.
 type Condition struct {
 	Attribute string
@@ -76,6 +79,9 @@ type Condition struct {
 //
 // The error is an *experiment.InvalidError whose field is attribute, operator or value.
 func (c Condition) Build(valueType experiment.AttributeType) (string, error) {
+	if c.Attribute == UnitID {
+		valueType = experiment.AttributeString
+	}
 	operators := Operators()
 	i := slices.IndexFunc(operators, func(o Operator) bool { return o.Key == c.Operator })
 	switch {
@@ -145,12 +151,29 @@ func (c Condition) formatOperand(o operand, valueType experiment.AttributeType) 
 		valueType = inferType(values)
 	}
 	for i, value := range values {
-		var err error
+		err := o.checkSeparators(value, valueType)
+		if err != nil {
+			return "", err
+		}
 		if values[i], err = formatLiteral(value, valueType); err != nil {
 			return "", invalid("value", "%s", err)
 		}
 	}
 	return strings.Join(values, ", "), nil
+}
+
+// checkSeparators refuses an unquoted string that is probably a list, because the condition would match nobody.
+func (o operand) checkSeparators(value string, t experiment.AttributeType) error {
+	const quoteIt = "If it is one value, put it in double quotes"
+	switch _, err := strconv.Unquote(value); {
+	case t != experiment.AttributeString, o == textValue, err == nil && value[0] == '"', !strings.ContainsAny(value, ",;"):
+		return nil
+	case o == manyValues:
+		return invalid("value", "%.70q looks like several values: separate the values with commas. %s", value, quoteIt)
+	case o == elementValue:
+		return invalid("value", "%.70q looks like several values: add one condition for each value. %s", value, quoteIt)
+	}
+	return invalid("value", "%.70q looks like several values: choose “is one of” or “is none of”, and separate the values with commas. %s", value, quoteIt)
 }
 
 // formatLiteral returns a typed value as a literal of the given type.
@@ -206,6 +229,9 @@ func quote(value string) string {
 
 // formatAttribute returns the expression for an attribute. The compiler decides whether a bare name is reserved.
 func formatAttribute(name string) string {
+	if name == UnitID {
+		return name
+	}
 	if identifier.MatchString(name) {
 		if rule, err := targeting.Compile(name); err == nil && slices.Equal(rule.Attributes(), []string{name}) {
 			return name

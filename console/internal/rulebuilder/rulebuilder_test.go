@@ -37,6 +37,7 @@ func TestBuild(t *testing.T) {
 		{"zip", "equals", "01067", "", `zip == "01067"`, "01067", "1067"},
 		{"zip", "equals", `"10115"`, "", `zip == "10115"`, "10115", "1"},
 		{"id", "equals", "12345678901234567890", "", `id == "12345678901234567890"`, "12345678901234567890", "1"},
+		{"city", "equals", `"Washington, DC"`, "", `city == "Washington, DC"`, "Washington, DC", "DC"},
 		{"age", "equals", "18", "", `age == 18`, 18.0, int64(19)},
 		{"vip", "equals", "True", "", `vip == true`, true, false},
 		{"vip", "true", "", experiment.AttributeBoolean, `vip == true`, true, false},
@@ -108,6 +109,10 @@ func TestBuild_invalid(t *testing.T) {
 		{"a", "above", "1.000", "", "value"},
 		{"a", "equals", "1,000", "", "value"},
 		{"a", "in", "5, 1.000", experiment.AttributeNumber, "value"},
+		{"a", "equals", "DE, AT", "", "value"},
+		{"a", "not-equals", `"DE", "AT"`, experiment.AttributeString, "value"},
+		{"a", "in", "DE; AT", "", "value"},
+		{"a", "includes", "beta,staff", experiment.AttributeList, "value"},
 		{"a", "date-from", "tomorrow", "", "value"},
 		{"a", "version-below", "latest", "", "value"},
 	} {
