@@ -62,7 +62,9 @@
       else control.setAttribute("value", value);
     });
     for (const secret of copy.querySelectorAll(secrets)) secret.removeAttribute("value");
-    for (const outdated of copy.querySelectorAll("#preview, #bias, #outdated, .copy, .restored")) outdated.remove();
+    for (const outdated of copy.querySelectorAll("#preview, #bias, #outdated, .copy, .restored")) {
+      outdated.replaceWith(...outdated.querySelectorAll(".field")); // A preview can have an input, such as the reason for the change.
+    }
     store(draftKey(form), { user: root.dataset.user, input: describeInput(form), markup: copy.innerHTML });
   };
 

@@ -29,3 +29,6 @@ document.querySelector('.editor:has([data-flag-value]) select[name="type"]')?.ad
     old.replaceWith(next);
   }
 });
+
+// Marks a flag's rule whose inputs have changed, because its sentence is outdated until the form is submitted.
+document.addEventListener("input", (event) => event.target.closest(".rule-list > *")?.classList.add("edited"));

@@ -99,9 +99,10 @@
   const closed = [...document.querySelectorAll("details:not([open], .menu)")];
   check(document.body);
   if (closed.length > 0) {
-    closed.forEach((details) => { details.open = true; });
+    const names = closed.map((details) => details.name); // Of the elements with the same name, only one could be open.
+    closed.forEach((details) => Object.assign(details, { name: "", open: true }));
     check(document.body);
-    closed.forEach((details) => { details.open = false; });
+    closed.forEach((details, i) => Object.assign(details, { open: false, name: names[i] }));
   }
   // An open menu is meant to cover the page, so each menu is checked on its own.
   for (const menu of document.querySelectorAll("details.menu:not([open])")) {

@@ -22,11 +22,13 @@ type flagPage struct {
 	Stored    experiment.FlagStatus
 	Form      flagForm
 	Proposed  []changeview.Change // the changes of the pending proposal
-	Warnings  []string            // from the dry run
 	MayChange bool
 	Choices   forms.Choices
 
-	Rules          []listedRule // the stored rules and experiments, in order
+	Rows     []ruleRow
+	Default  *experiment.Value // the form's default value; nil if the input is invalid
+	IsEdited bool              // the form was submitted, so the page may show unsaved edits
+
 	ProposedImpact *changeview.ImpactView
 	IsProposer     bool // the viewer is the author of the pending proposal
 }
@@ -49,6 +51,9 @@ func editFlag(v *web.Visit) error {
 		if next != "" && !p.HasErrors() {
 			return v.Redirect(web.Root + next)
 		}
+	}
+	if err := p.addRows(v); err != nil {
+		return err
 	}
 	return v.Show(p.Status(), "flag", title, p)
 }
@@ -75,9 +80,6 @@ func (p *flagPage) load(v *web.Visit) (err error) {
 		if proposal.Impact != nil {
 			p.ProposedImpact = changeview.DescribeImpact(v, experiment.Impact{Flags: proposal.Impact.Flags})
 		}
-	}
-	if p.Rules, err = listRules(v.Ctx, v, p.Stored); err != nil {
-		return err
 	}
 	p.Form.findLeading(p.Stored)
 	return p.LoadHistory(v.Ctx, v, experiment.TargetFlag, p.Stored.Key, p.MayChange)
@@ -114,6 +116,7 @@ func (p *flagPage) submit(v *web.Visit) (next string, err error) {
 
 // submitDefinition changes the form's rows, previews the definition or saves the definition.
 func (p *flagPage) submitDefinition(v *web.Visit) (next string, _ error) {
+	p.IsEdited = true
 	p.Form.readPosted(v, p.New)
 	p.Form.findLeading(p.Stored)
 	for i := range p.Form.Rules {
@@ -169,7 +172,11 @@ func (p *flagPage) saveOrPreview(v *web.Visit, d experiment.FlagDefinition) (nex
 	} else {
 		p.Preview.Impact = changeview.DescribeImpact(v, p.Impact)
 	}
-	p.Warnings = slices.Concat(pastSteps, changeview.FormatWarnings(f.Warnings))
+	var conditions []string
+	for _, r := range d.Rules {
+		conditions = append(conditions, r.When)
+	}
+	p.Preview.Warnings = slices.Concat(pastSteps, changeview.FormatWarnings(f.Warnings), p.Choices.WarnAboutAttributes(conditions...))
 	return "", nil
 }
 

@@ -1,63 +1,12 @@
 package flags
 
 import (
-	"context"
 	"slices"
 	"strconv"
 	"strings"
 
-	"github.com/xpd-platform/xpd/client"
-	"github.com/xpd-platform/xpd/console/internal/launch"
-	"github.com/xpd-platform/xpd/console/internal/web"
 	"github.com/xpd-platform/xpd/experiment"
 )
-
-// listedRule is an entry of a flag's ordered list, for display.
-type listedRule struct {
-	experiment.ListedRule
-
-	Test    *client.Experiment // the experiment at this position, if it exists and sets the flag
-	Served  client.Experiment  // Test, switched off while the flag is switched off
-	Share   string             // the share of all units that Test enrolls
-	Arms    []armValue
-	Skipped bool // the rule's experiment is switched off
-}
-
-// armValue is the value that a treatment gives a flag.
-type armValue struct {
-	experiment.Treatment
-
-	Value *experiment.Value // nil if the treatment does not set the flag
-}
-
-// listRules returns the rules and the experiments of f in the order of their evaluation.
-func listRules(ctx context.Context, v *web.Visit, f experiment.FlagStatus) ([]listedRule, error) {
-	var rules []listedRule
-	for _, r := range f.ListRules() {
-		rule := listedRule{ListedRule: r, Skipped: slices.Contains(f.SkippedRules, r.Number)}
-		if r.IsExperiment() && slices.Contains(f.Experiments, r.Experiment) {
-			e, err := v.API.Experiment(ctx, r.Experiment)
-			if err != nil {
-				return nil, err
-			}
-			layer, domains, err := launch.LayerAndDomains(ctx, v, e.Layer)
-			if err != nil {
-				return nil, err
-			}
-			rule.Test, rule.Share = &e, launch.TrafficOf(layer, domains).At(e.Definition, v.Server.Now())
-			rule.Served = launch.ExperimentFlags{f}.ApplyKillSwitches(e)
-			for _, t := range e.Treatments {
-				arm := armValue{Treatment: t}
-				if value, ok := t.Values[f.Key]; ok {
-					arm.Value = &value
-				}
-				rule.Arms = append(rule.Arms, arm)
-			}
-		}
-		rules = append(rules, rule)
-	}
-	return rules, nil
-}
 
 // findLeading sets f.Leading to the experiments of the stored flag that have no position among the form's rules.
 func (f *flagForm) findLeading(stored experiment.FlagStatus) {
