@@ -2,6 +2,7 @@ package web
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/sha256"
 	"embed"
 	"encoding/hex"
@@ -40,7 +41,9 @@ func ParseTemplates(pageFiles embed.FS, funcs template.FuncMap) Templates {
 
 // frame is the data (the dot) of every page template. It holds the layout's data, and the page's own data in Data.
 type frame struct {
-	Title  string
+	Title       string
+	Environment string // the cluster's name or address
+
 	Nav    navigation
 	Done   string // confirms the viewer's last action
 	Form   string // the CSRF token that forms must include
@@ -70,7 +73,8 @@ func (v *Visit) Fragment(name string, data any) error {
 // download, Render sends one of the page's tables instead of the page.
 func (v *Visit) Render(status int, name, part, title string, data any) error {
 	f := frame{
-		Title: title, Nav: v.navigation(), Done: doneText(v.Request.URL.Query().Get("done")), Form: v.CSRFToken,
+		Title: title, Environment: cmp.Or(v.Server.Environment, v.Request.Host),
+		Nav: v.navigation(), Done: doneText(v.Request.URL.Query().Get("done")), Form: v.CSRFToken,
 		SignIn: v.hasSession() && name != "sign-in", Who: v.Name,
 		Zone: v.Zone.String(), Wanted: browserZoneName(v.Request), Again: v.mayReload(), Now: v.Server.Now().In(v.Zone), Data: data, zone: v.Zone, visit: v,
 	}

@@ -23,6 +23,8 @@ const Root = "/console/"
 // Options configures the console. API and Logger are required.
 type Options struct {
 	API http.Handler // the API handler of the same process
+	// Environment is the cluster's name, such as production. If it is empty, pages show the address at which they were requested.
+	Environment string
 	// Tokens holds the tokens that the API requires. If Tokens is nil, no sign-in is needed.
 	Tokens   *access.Tokens
 	Sessions *session.Store // required with Tokens

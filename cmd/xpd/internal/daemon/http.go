@@ -104,10 +104,14 @@ func (d *daemon) serverStages(ls listeners) []stage {
 
 // rootHandler serves the API and the web console, which uses only that API.
 func (d *daemon) rootHandler() http.Handler {
+	environment := d.NotifyAs
+	if environment == "xpd" { // The default name does not tell clusters apart.
+		environment = ""
+	}
 	return console.Beside(d.rejectIfRemoved(d.requireVerifiedDir(d.requestStats.trackInFlight(d.forwardToActiveSite(d.handler())))), console.Options{
 		Tokens: d.tokens, Sessions: d.sessions, Proxy: d.Proxy, Forward: d.guard.Forward,
 		OIDC: d.OIDC.Client, GroupRoles: d.OIDC.GroupRoles, ExternalOrigin: d.OIDC.ConsoleOrigin,
-		Transport: client.NodeTransport(d.clientTLS()), Secure: d.certs != nil, Logger: d.Logger,
+		Transport: client.NodeTransport(d.clientTLS()), Secure: d.certs != nil, Logger: d.Logger, Environment: environment,
 	})
 }
 

@@ -81,7 +81,7 @@ type Options struct {
 	Reload       <-chan os.Signal // triggers a reload of the TLS files; may be nil
 
 	Notify   []notify.Receiver // the receivers of notifications
-	NotifyAs string            // the cluster's name in messages
+	NotifyAs string            // the cluster's name in messages and in the console
 
 	Drain      time.Duration // how long requests in flight may take to finish during shutdown
 	Timeout    time.Duration // per request

@@ -69,7 +69,7 @@ type Run struct {
 	SignInHeader string            `default:"X-Forwarded-User" env:"XPD_SIGN_IN_HEADER" placeholder:"NAME" help:"Header in which the sign-in proxy names the user. The proxy must remove this header from incoming requests."`
 	SignInRole   []string          `sep:";" default:"experimenter" env:"XPD_SIGN_IN_ROLE" placeholder:"ROLES" help:"Roles of users who sign in through the proxy: default roles, such as assign,experimenter, or NAME=ROLES for one user. Repeat the flag, or separate entries with semicolons."`
 	Notify       receivers         `env:"XPD_NOTIFY" placeholder:"YAML" help:"Receivers of notifications about failovers, problems and experiments, identical on every node. Each named receiver has a webhook, slack, mail, command or heartbeat."`
-	NotifyAs     string            `default:"xpd" env:"XPD_NOTIFY_AS" placeholder:"NAME" help:"Name of this cluster in notifications."`
+	NotifyAs     string            `default:"xpd" env:"XPD_NOTIFY_AS" placeholder:"NAME" help:"Name of this cluster in notifications and in the console's header, such as production."`
 	Drain        time.Duration     `default:"5s" env:"XPD_DRAIN" placeholder:"DURATION" help:"Time that running requests get to finish at shutdown."`
 	Timeout      time.Duration     `default:"15s" env:"XPD_TIMEOUT" placeholder:"DURATION" help:"Maximum time that a request waits for a primary."`
 	CacheUnits   int               `default:"200000" env:"XPD_CACHE_UNITS" placeholder:"N" help:"Number of units whose assignments are cached in memory."`
