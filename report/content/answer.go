@@ -94,7 +94,7 @@ func decide(r Report) (answer, winner string, standing Standing) {
 	case r.StoppedAt == nil && caveats != "" && (r.Checks.interactionCaveat() != "" || c.plannedAnalyses > 0):
 		return answer, "", standing
 	case r.StoppedAt == nil:
-		return answer + " The result is valid while the experiment is running.", "", standing
+		return answer + " The result is valid already, although the experiment is still running.", "", standing
 	}
 	return answer, winner, standing
 }

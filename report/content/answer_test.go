@@ -71,7 +71,7 @@ func TestDecide(t *testing.T) {
 		answer, winner string
 	}{
 		{"a treatment wins", with(stopped, blue, newResult("green", 0.2, 0.1, 0.001)), "green beats blue on bought: 20 % vs 10 % (+10 points, p = 0.0010). green is the winner.", "green"},
-		{"on the way", with(running, blue, newResult("green", 0.2, 0.1, 0.001)), "green beats blue on bought: 20 % vs 10 % (+10 points, p = 0.0010). The result is valid while the experiment is running.", ""},
+		{"on the way", with(running, blue, newResult("green", 0.2, 0.1, 0.001)), "green beats blue on bought: 20 % vs 10 % (+10 points, p = 0.0010). The result is valid already, although the experiment is still running.", ""},
 		{"the control wins", with(stopped, blue, newResult("green", 0.05, -0.05, 0.001)), "blue (control) beats green on bought: 10 % vs 5 % (-5 points for green, p = 0.0010). blue is the winner.", "blue"},
 		{"no significant difference", with(stopped, blue, newResult("green", 0.11, 0.01, 0.3)), "No winner on bought: green does not differ significantly from blue (control), 11 % vs 10 % (+1 points, p = 0.3000).", ""},
 		{
