@@ -33,6 +33,7 @@ func (v *MetricView) addFactors(r content.Report, m content.Metric, defined []ex
 			row.Level = words.ConfidenceInterval(r.Alpha)
 			row.SetEffect(c.Difference, c.P, scale)
 			row.setVerdict(r.Find(m, content.Comparison{Difference: c.Difference, P: c.P, Decisive: c.P})) // Find returns the verdict
+			row.discountVerdict(r)
 			i := slices.IndexFunc(defined, func(d experiment.Factor) bool { return d.Name == f.Factors[0] })
 			switch {
 			case len(f.Factors) > 1:

@@ -103,6 +103,13 @@ func (row *Row) setVerdict(f content.Finding) {
 	row.Verdict, row.File.Verdict = labelOf(f), string(f)
 }
 
+// discountVerdict takes the color from a decisive verdict if an edit has biased the report. Downloads have a warning column instead.
+func (row *Row) discountVerdict(r content.Report) {
+	if len(r.Edits) > 0 && slices.Contains([]string{"better", "worse", "holds"}, row.Verdict.Class) {
+		row.Verdict = display.Label{Class: "none", Sign: "⚠", Text: row.Verdict.Text + " (unreliable)"}
+	}
+}
+
 // stepRow says how many units took a step of a funnel.
 type stepRow struct {
 	Name  string
@@ -142,6 +149,9 @@ func NewNamedResult(r content.Report, d experiment.Definition, unit string, abso
 	}
 	out.countUnits(unit)
 	out.Analyses = AnalysisRows(r.AnalysisSummaries(), content.Names{}, r.Alpha) // the report already has the display names
+	for i := range out.Analyses {
+		out.Analyses[i].discountVerdict(r)
+	}
 	out.Metrics = newMetricViews(r, d.Factors, unit, absolute)
 	out.Details = out.Metrics
 	if b := r.AgainstBaseline; b != nil {
@@ -254,6 +264,7 @@ func Rows(r content.Report, m content.Metric, scale content.Scale, unit string) 
 			row.SetEffect(effects[i], p, scale)
 			finding := r.Find(m, *c)
 			row.setVerdict(finding)
+			row.discountVerdict(r)
 			row.Unconfirmed = looksDecisive(c.Likely) && slices.Contains([]content.Finding{content.Unclear, content.Unlikely, content.Holds}, finding)
 			if s := c.Stratified; s != nil && s.Periods > 0 {
 				row.ControlValue = display.Typeset(scale.Value(s.Control))
