@@ -12,7 +12,7 @@ import (
 	"github.com/xpd-platform/xpd/report/content"
 )
 
-// The query parameters that select the date range of the results and the breakdowns.
+// The query parameters that select the date range of the results, the health checks and the breakdowns.
 const (
 	firstDayParam = "from"    // the first day of a date range, in the viewer's time zone
 	lastDayParam  = "through" // the last day of a date range
@@ -36,7 +36,7 @@ func readDateRange(v *web.Visit) dateRangeForm {
 	form := dateRangeForm{
 		First: forms.Field{Name: firstDayParam, Label: "First day", Type: "date", Value: q.Get(firstDayParam)},
 		Last:  forms.Field{Name: lastDayParam, Label: "Last day", Type: "date", Value: q.Get(lastDayParam)},
-		Kept:  selectParams(q, "run", "baseline", "by", "days", "metric", web.DifferenceParam),
+		Kept:  selectParams(q, tabParam, "run", "baseline", "by", "days", "metric", web.DifferenceParam),
 	}
 	form.Params = selectParams(q, firstDayParam, lastDayParam, beforeParam)
 	form.IsOpen = q.Has("range") || form.First.Value+form.Last.Value+q.Get(beforeParam) != ""
@@ -72,5 +72,5 @@ func selectParams(q url.Values, names ...string) url.Values {
 // ResultsBeforeURL returns the URL of the shown run's results up to a time.
 func (p experimentPage) ResultsBeforeURL(end time.Time) string {
 	u, _ := url.Parse(p.TabURL(resultsTab, p.Asked)) // TabURL returns a valid URL.
-	return tables.WithParams(*u, beforeParam, end.UTC().Format(time.RFC3339Nano))
+	return tables.WithParams(*u, firstDayParam, "", lastDayParam, "", beforeParam, end.UTC().Format(time.RFC3339Nano))
 }

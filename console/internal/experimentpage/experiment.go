@@ -38,7 +38,7 @@ type experimentPage struct { //nolint:recvcheck // templates receive it by value
 	Steps        []lifecycle.StepLink // the available state transitions
 	Result       *results.Result
 	VersionsLate bool          // Versions is slow to load, so the browser script fetches it after the page is shown
-	DateRange    dateRangeForm // set in the results tab
+	DateRange    dateRangeForm // set in the results and health tabs
 	AtStop       *audienceView // in the setup tab, the definition at the stop, if it was edited since
 	Notes        notesPart
 	Versions     []version
@@ -173,7 +173,7 @@ POST /v1/exposures
 // addReport adds the results, unless they take too long to compute.
 func (p *experimentPage) addReport(v *web.Visit) (err error) {
 	s := content.Settings{Run: p.Asked, Outlook: true, Baseline: v.Request.URL.Query().Get("baseline")}
-	if p.Tab == resultsTab && !p.Alone {
+	if (p.Tab == resultsTab || p.Tab == healthTab) && !p.Alone {
 		if p.DateRange = readDateRange(v); !p.DateRange.isValid() {
 			return nil
 		}

@@ -53,7 +53,8 @@ func loadExperimentHead(v *web.Visit, e client.Experiment, tab string) (page exp
 	return page, err
 }
 
-// TabURL returns the URL of a tab for a run. Run 0 is the latest run. The results and the breakdowns share their date range.
+// TabURL returns the URL of a tab for a run. Run 0 is the latest run. The results, the health checks and the breakdowns share their
+// date range.
 func (p experimentPage) TabURL(tab string, run int) string {
 	u, q := url.URL{Path: web.Root + "experiments/" + p.Key}, url.Values{}
 	switch tab {
@@ -62,7 +63,7 @@ func (p experimentPage) TabURL(tab string, run int) string {
 	case healthTab, setupTab:
 		q.Set(tabParam, tab)
 	}
-	if (tab == resultsTab || tab == breakdownTab) && run == p.Asked {
+	if (tab == resultsTab || tab == healthTab || tab == breakdownTab) && run == p.Asked {
 		maps.Copy(q, p.DateRange.Params)
 	}
 	if run != 0 {

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"mime"
 	"path"
+	"strings"
+	"time"
 
 	"github.com/xpd-platform/xpd/console/internal/tables"
 )
@@ -47,11 +49,23 @@ func (v *Visit) SendSheet(file string, cells [][]tables.Cell) (err error) {
 	if err != nil {
 		return fmt.Errorf("write %s: %w", file, err)
 	}
-	if key := v.Request.PathValue("key"); key != "" {
-		file = key + "-" + file
-	}
 	v.Writer.Header().Set("Content-Type", media)
-	v.Writer.Header().Set("Content-Disposition", mime.FormatMediaType("attachment", map[string]string{"filename": file}))
+	v.Writer.Header().Set("Content-Disposition", mime.FormatMediaType("attachment", map[string]string{"filename": v.nameDownload(file)}))
 	_, _ = v.Writer.Write(b.Bytes()) // a write fails only if the client has disconnected
 	return nil
+}
+
+// nameDownload adds the key of the page's object to a file name, and the first and last days of the result's date range.
+func (v *Visit) nameDownload(file string) string {
+	name := strings.TrimSuffix(file, path.Ext(file))
+	if key := v.Request.PathValue("key"); key != "" {
+		name = key + "-" + name
+	}
+	if from := v.dateRange.From; !from.IsZero() {
+		name += "-from-" + from.In(v.Zone).Format(time.DateOnly)
+	}
+	if to := v.dateRange.To; !to.IsZero() { // The end is exclusive.
+		name += "-to-" + to.Add(-time.Nanosecond).In(v.Zone).Format(time.DateOnly)
+	}
+	return name + path.Ext(file)
 }

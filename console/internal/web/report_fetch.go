@@ -52,6 +52,7 @@ func (v *Visit) FetchReport(key string, s content.Settings) (report *content.Rep
 			report, v.Missing = &r, FindMissingInReport(r)
 		}
 		if err == nil && !s.DateRange.IsZero() {
+			v.dateRange = s.DateRange
 			v.Missing = append(v.Missing, s.DateRange.Describe("units", func(t time.Time) string { return t.In(v.Zone).Format("2006-01-02 15:04 MST") }))
 		}
 		return AgeOfReport(r), err

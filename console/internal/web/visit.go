@@ -13,6 +13,7 @@ import (
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/console/internal/display"
 	"github.com/xpd-platform/xpd/internal/access"
+	"github.com/xpd-platform/xpd/report/content"
 )
 
 // Visit holds the state of one console request: the viewer's identity, time zone and API client.
@@ -33,8 +34,9 @@ type Visit struct {
 	Person string // the person who owns the token, or SSOUser
 
 	confirmation confirmation
-	Missing      MissingEvents // set by the code that fetches the page's result
-	age          ResultAge     // likewise
+	Missing      MissingEvents     // set by the code that fetches the page's result
+	age          ResultAge         // likewise
+	dateRange    content.DateRange // likewise
 }
 
 // Handler responds to a console request. It returns an error only if it has written nothing.
