@@ -175,7 +175,7 @@ func (d FlagDefinition) IsRollback(next FlagDefinition, now time.Time) bool {
 
 // hasSameTarget reports whether two rules differ at most in their rollouts.
 func (r FlagRule) hasSameTarget(other FlagRule) bool {
-	return r.When == other.When && r.Value == other.Value && r.Domain == other.Domain && r.Experiment == other.Experiment
+	return r.hasSameAudience(other) && r.Value == other.Value
 }
 
 // CheckSegmentUnused returns an *InvalidError if a flag, another segment or an unarchived experiment uses the segment.

@@ -76,7 +76,7 @@ func (d FlagDefinition) PlaceExperiment(key string) FlagDefinition {
 }
 
 func (d FlagDefinition) isExclusion(r FlagRule) bool {
-	return r.Experiment == "" && (r.When != "" || r.Domain != "") && r.Value.isEquivalent(d.Default)
+	return r.Experiment == "" && r.isTargeted() && r.Value.isEquivalent(d.Default)
 }
 
 // warnAboutPositions names the experiments that override rules of f unexpectedly, and the positions that have no effect.

@@ -29,6 +29,8 @@ type FlagStatus struct {
 	SkippedRules []int `json:"skipped_rules,omitempty"` // The numbers of the shipped rules whose experiment is switched off.
 	// The experiments that have no position in the rules. They precede rule 1, in this order.
 	LeadingExperiments []string `json:"leading_experiments,omitempty"`
+	// The experiments on the flag that are running, are paused or keep their treatments. A write that omits their positions keeps them.
+	LiveExperiments []string `json:"live_experiments,omitempty"`
 
 	Changes  []Change `json:"changes,omitempty"` // The changes that the request made or proposed.
 	Warnings []string `json:"warnings,omitempty"`
@@ -81,6 +83,12 @@ func (d Definitions) ListFlags(flags []FlagStatus, staleDays int, now time.Time)
 		experiments := d.ExperimentsOn(f.Key)
 		f.Experiments = mapSlice(experiments, func(e Experiment) string { return e.Key })
 		f.SkippedRules, f.LeadingExperiments = d.findSkippedRules(f.Rules), f.findLeadingExperiments(experiments)
+		f.LiveExperiments = nil
+		for _, e := range experiments {
+			if e.servesEnrolledUnits() && f.Version != 0 {
+				f.LiveExperiments = append(f.LiveExperiments, e.Key)
+			}
+		}
 		underTest := slices.ContainsFunc(experiments, func(e Experiment) bool { return e.State != StateStopped || e.Outcome.Keep })
 		scheduled := slices.ContainsFunc(f.Rules, func(r FlagRule) bool { return r.lastStep().After(cutoff) })
 		if underTest || scheduled || f.UpdatedAt.After(cutoff) || f.Proposal != nil {

@@ -95,7 +95,8 @@ func (p *planner) planFlags(ctx context.Context, want Set) error {
 		if i := slices.IndexFunc(have.Flags, func(o experiment.FlagStatus) bool { return o.Key == f.Key }); i >= 0 {
 			old = have.Flags[i]
 		}
-		p.addPutStep("flag "+f.Key, old.Version != 0, old.FlagDefinition, f, []string{"segment ", "domain "}, func(ctx context.Context) ([]string, error) {
+		resolved, _ := f.KeepPositions(old.FlagDefinition, old.LiveExperiments)
+		p.addPutStep("flag "+f.Key, old.Version != 0, old.FlagDefinition, resolved, []string{"segment ", "domain "}, func(ctx context.Context) ([]string, error) {
 			stored, err := p.c.Flags().Put(ctx, f, old.Version)
 			return stored.Warnings, err
 		})

@@ -27,20 +27,35 @@ func (d *draft) prefillFromFlag(f experiment.FlagStatus) string {
 		"The experiment is placed below the flag's leading exclusions, so excluded units are not enrolled.", f.Key)
 }
 
-// placeOnFlag positions the new experiment e below the leading exclusions of a flag. It returns false if the user has to do that,
-// because the API refuses the change or the change would discard a proposal.
-func placeOnFlag(ctx context.Context, v *web.Visit, key string, e client.Experiment) bool {
+// placeOnFlags gives the new experiment e a position in the flag from whose page it was added, or in all of its flags if it is a copy.
+// It returns the key of a flag in which the user has to do that, or "".
+func placeOnFlags(ctx context.Context, v *web.Visit, e client.Experiment) (unplaced string) {
+	query := v.Request.URL.Query()
+	if key := query.Get("flag"); key != "" {
+		if !placeOnFlag(ctx, v, key, e, func(f experiment.FlagStatus) experiment.FlagDefinition { return f.PlaceExperiment(e.Key) }) {
+			return key
+		}
+	} else if original := query.Get("copy"); original != "" {
+		for _, key := range (&experiment.Experiment{Definition: e.Definition}).ListFlagNames() {
+			if !placeOnFlag(ctx, v, key, e, func(f experiment.FlagStatus) experiment.FlagDefinition { return f.PlaceCopy(e.Key, original) }) {
+				unplaced = key
+			}
+		}
+	}
+	return unplaced
+}
+
+// placeOnFlag saves the result of place. It returns false if the API refuses the change.
+func placeOnFlag(ctx context.Context, v *web.Visit, key string, e client.Experiment, place func(experiment.FlagStatus) experiment.FlagDefinition) bool {
 	f, err := v.API.Flags().Get(ctx, key)
 	if err != nil {
-		return false
+		return web.IsNotFound(err) // The value is an ordinary parameter.
 	}
-	placed := f.PlaceExperiment(e.Key)
-	if !slices.Contains(f.Experiments, e.Key) || placed.Rules[0].Experiment == e.Key { // Without a position, the experiment is first too.
+	placed := place(f)
+	isUnneeded := len(placed.Rules) == len(f.Rules) || placed.Rules[0].Experiment == e.Key // Without a position, the experiment is first too.
+	if isUnneeded || f.Version == 0 || !slices.Contains(f.Experiments, e.Key) {
 		return true
 	}
-	if f.Proposal != nil {
-		return false
-	}
 	stored, err := v.API.Flags().Put(experiment.WithNote(ctx, experiment.Note{Reason: "added the experiment " + e.Key}), placed, f.Version)
-	return err == nil && stored.Proposal == nil
+	return err == nil && stored.Version != f.Version
 }

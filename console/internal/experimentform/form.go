@@ -79,7 +79,8 @@ func serveNewExperiment(v *web.Visit) error {
 		if err != nil {
 			return err
 		}
-		d, notice = copyOf(e, v.Zone, s), "This is a copy of "+e.Title()+", without its dates, units and results. The copy is not saved yet."
+		d, notice = copyOf(e, v.Zone, s), "This is a copy of "+e.Title()+", without its dates, units and results. The copy is not saved yet. "+
+			"On a flag, the copy is placed beside the original."
 	}
 	if key := v.Request.URL.Query().Get("flag"); key != "" {
 		f, err := v.API.Flags().Get(ctx, key)
@@ -245,9 +246,9 @@ func (p *formPage) saveOrPreview(ctx context.Context, v *web.Visit, s inventory.
 	return finishSaving(ctx, v, e, done), nil
 }
 
-// finishSaving positions an experiment that was added on a flag's page, and returns the redirect target.
+// finishSaving positions a new experiment in its flags, and returns the redirect target.
 func finishSaving(ctx context.Context, v *web.Visit, e client.Experiment, done string) string {
-	if flag := v.Request.URL.Query().Get("flag"); flag != "" && !placeOnFlag(ctx, v, flag, e) {
+	if flag := placeOnFlags(ctx, v, e); flag != "" {
 		return web.Root + "flags/" + url.PathEscape(flag) + "?done=unplaced"
 	}
 	return web.Root + "experiments/" + url.PathEscape(e.Key) + "?done=" + done

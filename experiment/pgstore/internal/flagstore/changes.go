@@ -84,17 +84,21 @@ func (e *edit) readStatus(ctx context.Context, key string) (experiment.FlagStatu
 	if err != nil || len(found) == 0 || key == "" {
 		return experiment.FlagStatus{}, err
 	}
-	return e.definitions.ListFlags(found, experiment.DefaultStaleDays, e.now).Flags[0], nil
+	return describeFlags(e.definitions, found, experiment.DefaultStaleDays, e.now).Flags[0], nil
 }
 
 // Put creates or replaces the definition of a flag, or proposes the change if the change needs approval. version must be the
-// current version, or 0 to skip that check. Put returns an *experiment.InvalidError or experiment.ErrConflict.
+// current version, or 0 to skip that check. Live experiments keep their positions. Put returns an *experiment.InvalidError or experiment.ErrConflict.
 func (s *Store) Put(ctx context.Context, d experiment.FlagDefinition, version int64) (experiment.FlagStatus, error) {
 	d = d.Normalize()
 	if err := s.validate(ctx, d); err != nil {
 		return experiment.FlagStatus{}, err
 	}
 	return s.runEdit(ctx, d.Key, func(ctx context.Context, e *edit) error {
+		d, err := e.keepPositions(d)
+		if err != nil {
+			return err
+		}
 		if e.changes = listChanges(e.current.FeatureFlag, d); len(e.changes) == 0 {
 			return nil
 		}
@@ -129,7 +133,7 @@ func (s *Store) validate(ctx context.Context, d experiment.FlagDefinition) error
 	return nil
 }
 
-// checkDefinition checks d against the other definitions, the caller's roles and the nodes' versions, and sets e.warnings.
+// checkDefinition checks d against the other definitions, the caller's roles and the nodes' versions, and adds to e.warnings.
 func (s *Store) checkDefinition(ctx context.Context, e *edit, d experiment.FlagDefinition) error {
 	if err := e.definitions.CheckFlag(d); err != nil {
 		return err
@@ -138,7 +142,7 @@ func (s *Store) checkDefinition(ctx context.Context, e *edit, d experiment.FlagD
 	if err := s.CheckPositions(ctx, e.tx, live.FlagDefinition, d); err != nil {
 		return err
 	}
-	e.warnings = e.definitions.FlagWarnings(d)
+	e.warnings = append(e.warnings, e.definitions.FlagWarnings(d)...)
 	if err := access.CheckOwner(ctx, "the flag "+d.Key, d.Owner); err != nil || e.current.Version != 0 {
 		return err
 	}
@@ -180,11 +184,12 @@ func (s *Store) SetKillSwitch(ctx context.Context, key string, off bool) (experi
 const discardWarning = "approval: this change discards the pending proposal by "
 
 func (e *edit) save(ctx context.Context, d experiment.FlagDefinition, switchedOff bool) error {
-	if discardsProposal(e.current, d) {
+	r := recorder{tx: e.tx, note: e.note, at: e.now, placed: e.listPlacedDrafts(d)}
+	if discardsProposal(e.current, d, r.placed) {
 		e.warnings = append(e.warnings, discardWarning+e.current.Proposal.Author)
 	}
 	e.written = true
-	return Save(ctx, e.tx, experiment.FeatureFlag{FlagDefinition: d, SwitchedOff: switchedOff}, e.note, e.now)
+	return r.save(ctx, experiment.FeatureFlag{FlagDefinition: d, SwitchedOff: switchedOff})
 }
 
 const saveSQL = `
@@ -200,20 +205,23 @@ SET definition = excluded.definition, switched_off = excluded.switched_off, vers
 // Save stores f as the next version, without any checks. It also updates or discards the pending proposal, and queues a
 // notification. The caller must hold the definitions lock.
 func Save(ctx context.Context, tx pgx.Tx, f experiment.FeatureFlag, note experiment.Note, at time.Time) error {
-	r := recorder{tx: tx, note: note, at: at}
-	found, err := readStatuses(ctx, tx, f.Key)
+	return recorder{tx: tx, note: note, at: at}.save(ctx, f)
+}
+
+func (r recorder) save(ctx context.Context, f experiment.FeatureFlag) error {
+	found, err := readStatuses(ctx, r.tx, f.Key)
 	if err != nil {
 		return err
 	}
 	if len(found) > 0 {
 		r.old = found[0]
 	}
-	version, err := tables.NextTargetVersion(ctx, tx, experiment.TargetFlag, f.Key, r.old.Version)
+	version, err := tables.NextTargetVersion(ctx, r.tx, experiment.TargetFlag, f.Key, r.old.Version)
 	if err != nil {
 		return err
 	}
-	_, err = tx.Exec(ctx, saveSQL, pgx.NamedArgs{
-		"key": f.Key, "version": version, "definition": f.FlagDefinition, "off": f.SwitchedOff, "at": at, "author": note.Author, "reason": note.Reason,
+	_, err = r.tx.Exec(ctx, saveSQL, pgx.NamedArgs{
+		"key": f.Key, "version": version, "definition": f.FlagDefinition, "off": f.SwitchedOff, "at": r.at, "author": r.note.Author, "reason": r.note.Reason,
 	})
 	if err != nil {
 		return err

@@ -97,7 +97,7 @@ func (s *Store) List(ctx context.Context, staleDays int) (list experiment.FlagLi
 			return err
 		}
 		flags, err := readStatuses(ctx, tx, "")
-		list = definitions.ListFlags(flags, staleDays, s.Now())
+		list = describeFlags(definitions, flags, staleDays, s.Now())
 		return err
 	})
 	if err != nil {
@@ -137,7 +137,7 @@ func (s *Store) assessProposal(ctx context.Context, f experiment.FlagStatus) (*e
 	}
 	c.After = c.Before
 	others := slices.DeleteFunc(slices.Clone(c.Before.Flags), func(o experiment.FeatureFlag) bool { return o.Key == f.Key })
-	c.After.Flags = append(others, experiment.FeatureFlag{FlagDefinition: f.Proposal.Definition, SwitchedOff: f.SwitchedOff})
+	c.After.Flags = append(others, experiment.FeatureFlag{FlagDefinition: resolveProposal(f), SwitchedOff: f.SwitchedOff})
 	return new(impact.Assess(c).Impact), nil
 }
 

@@ -21,9 +21,11 @@ type recorder struct {
 	old  experiment.FlagStatus // the flag before the change
 	note experiment.Note
 	at   time.Time
+
+	placed []string // the draft experiments to which the change gives a position
 }
 
-func (e *edit) recorder() recorder { return recorder{e.tx, e.current, e.note, e.now} }
+func (e *edit) recorder() recorder { return recorder{tx: e.tx, old: e.current, note: e.note, at: e.now} }
 
 // recordVersion keeps or discards the pending proposal after next was saved, and notifies the receivers.
 func (r recorder) recordVersion(ctx context.Context, next experiment.FeatureFlag) error {
@@ -39,10 +41,10 @@ func (r recorder) recordVersion(ctx context.Context, next experiment.FeatureFlag
 	if err := r.notify(ctx, next.Key, kind, fmt.Sprintf("flag %s was %s", next.Key, verb), changes); err != nil || r.old.Proposal == nil {
 		return err
 	}
-	if discardsProposal(r.old, next.FlagDefinition) {
+	if discardsProposal(r.old, next.FlagDefinition, r.placed) {
 		return r.removeProposal(ctx, wire.ProposalDiscarded)
 	}
-	proposed := r.old.Proposal.Definition
+	proposed, _ := r.old.Proposal.Definition.KeepPositions(next.FlagDefinition, r.placed)
 	if proposed.Description == r.old.Description {
 		proposed.Description = next.Description
 	}
@@ -54,8 +56,9 @@ func (r recorder) recordVersion(ctx context.Context, next experiment.FeatureFlag
 }
 
 // discardsProposal reports whether saving next ends the pending proposal of old, because an approval would undo the change. A new
-// description or new tags are carried over into the proposal instead.
-func discardsProposal(old experiment.FlagStatus, next experiment.FlagDefinition) bool {
+// description, new tags and the positions of the placed experiments are carried over into the proposal instead.
+func discardsProposal(old experiment.FlagStatus, next experiment.FlagDefinition, placed []string) bool {
+	next.Rules = slices.DeleteFunc(slices.Clone(next.Rules), func(r experiment.FlagRule) bool { return slices.Contains(placed, r.Experiment) })
 	next.Description, next.Tags = old.Description, old.Tags
 	return old.Proposal != nil && len(listChanges(old.FeatureFlag, next)) > 0
 }
@@ -77,7 +80,7 @@ func DiscardProposal(ctx context.Context, tx pgx.Tx, key string, note experiment
 	if err != nil || len(found) == 0 {
 		return err
 	}
-	return recorder{tx, found[0], note, at}.removeProposal(ctx, wire.ProposalDiscarded)
+	return recorder{tx: tx, old: found[0], note: note, at: at}.removeProposal(ctx, wire.ProposalDiscarded)
 }
 
 const closeProposalSQL = `

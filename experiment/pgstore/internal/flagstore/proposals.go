@@ -68,7 +68,8 @@ func (s *Store) Approve(ctx context.Context, key string, id int64) (experiment.F
 		case access.SameName(p.Author, caller.UserName()):
 			return &experiment.AgreementError{Reason: "you cannot approve your own proposal: ask another user to approve it"}
 		}
-		if err := cmp.Or(p.CheckSchedule(e.current.FeatureFlag, e.now), s.checkDefinition(ctx, e, p.Definition)); err != nil {
+		d, err := e.keepPositions(p.Definition)
+		if err := cmp.Or(err, p.CheckSchedule(e.current.FeatureFlag, e.now), s.checkDefinition(ctx, e, d)); err != nil {
 			return err
 		}
 		if _, err := e.tx.Exec(ctx, `UPDATE feature_flag_proposal SET approved = true WHERE key = $1`, key); err != nil {
@@ -76,7 +77,7 @@ func (s *Store) Approve(ctx context.Context, key string, id int64) (experiment.F
 		}
 		e.note = experiment.Note{Author: p.Author + ", approved by " + caller.UserName(), Reason: strings.Trim(p.Reason+"; "+e.note.Reason, "; ")}
 		e.changes, e.current.Proposal, e.gate.Approved, e.gate.Note = p.Changes, nil, true, &e.note
-		return e.save(ctx, p.Definition, e.current.SwitchedOff)
+		return e.save(ctx, d, e.current.SwitchedOff)
 	})
 }
 
