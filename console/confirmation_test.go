@@ -85,7 +85,7 @@ func TestForms_saveOnlyThePreviewedImpact(t *testing.T) {
 		if checkShows(t, w, outdatedPreview); t.Failed() {
 			t.Fatalf("%s applied an impact without a preview", c.path)
 		}
-		checkSaved(t, s.resubmitForm(c.path, w, press("save")))
+		checkSaved(t, s.resubmitForm(c.path, w, url.Values{"do": {"save"}, "accept_bias": {"on"}}))
 	}
 
 	// The kill switch never waits.

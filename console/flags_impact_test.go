@@ -71,7 +71,9 @@ func TestFlagPage_ordersRulesAndExperiments(t *testing.T) {
 	}
 	w := s.resubmitForm(chatPage, s.resubmitForm(chatPage, s.get(chatPage), press("raise-rule:0")), press("preview"))
 	checkShows(t, w, "<del><code>true</code></del>", `country == "US"`, "biases the results of")
-	checkSaved(t, s.resubmitForm(chatPage, w, press("save")))
+	w = s.resubmitForm(chatPage, w, press("save"))
+	checkShows(t, w, "Nothing was saved, because the change biases")
+	checkSaved(t, s.resubmitForm(chatPage, w, url.Values{"do": {"save"}, "accept_bias": {"on"}}))
 	if rules := s.getChat(t).Rules; len(rules) != 2 || !rules[1].IsExperiment() {
 		t.Fatalf("the experiment is not below the exclusion: %+v", rules)
 	}

@@ -17,6 +17,7 @@ type ImpactView struct {
 	Unguarded      []string
 	ApprovalDomain string
 	Canceled       []experiment.CanceledReview
+	Consent        *BiasConsent // nil unless the page asks the user to accept a bias
 }
 
 // FlagImpactView is the impact of a change on one flag, formatted for display.

@@ -153,10 +153,11 @@ func (p *flagPage) saveOrPreview(v *web.Visit, d experiment.FlagDefinition) (nex
 	pastSteps := changeview.DescribePastSteps(d.Rules, v.Server.Now(), v.Zone)
 	restorePastSteps(d.Rules, p.Stored.Rules, v.Server.Now())
 	var f experiment.FlagStatus
-	saved, err := p.SaveIfPreviewed(v.Ctx, v, func(ctx context.Context) (_ any, err error) {
+	saved, err := p.SaveIfPreviewed(v.Ctx, v, changeview.RequireConsent(v, func(ctx context.Context) (_ any, err error) {
 		f, err = v.API.Flags().Put(ctx, d, p.Version)
 		return []any{d, pastSteps, f.Warnings}, err
-	})
+	}))
+	consent, err := changeview.AskForConsent(p.Impact, err)
 	switch {
 	case err != nil:
 		return "", err
@@ -171,6 +172,7 @@ func (p *flagPage) saveOrPreview(v *web.Visit, d experiment.FlagDefinition) (nex
 		p.Preview.Text = "There are no changes to save."
 	} else {
 		p.Preview.Impact = changeview.DescribeImpact(v, p.Impact)
+		p.Preview.Impact.Consent = consent
 	}
 	var conditions []string
 	for _, r := range d.Rules {

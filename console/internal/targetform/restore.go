@@ -43,16 +43,18 @@ func RestoreVersion(kind experiment.TargetKind) web.Handler {
 			return err
 		}
 		var impact experiment.Impact
-		restored, err := v.ApplyIfPreviewed(ctx, experiment.Note{Impact: &impact}, v.IsPost(), func(ctx context.Context) (any, error) {
+		restored, err := v.ApplyIfPreviewed(ctx, experiment.Note{Impact: &impact}, v.IsPost(), changeview.RequireConsent(v, func(ctx context.Context) (any, error) {
 			err := p.restore(ctx, v)
 			return []any{p.Earlier, p.Current, p.Warnings}, err
-		})
+		}))
+		consent, err := changeview.AskForConsent(impact, err)
 		if err := p.AddAPIError(err, "reason"); err != nil {
 			return err
 		}
 		if p.Impact = changeview.DescribeImpact(v, impact); restored {
 			return v.Redirect(p.Back + "?done=" + p.Impact.NameOutcome("restored"))
 		}
+		p.Impact.Consent = consent
 		return v.Show(p.Status(), "restore", fmt.Sprintf("Restore version %d of %s", p.Earlier, p.Key), p)
 	}
 }

@@ -35,3 +35,6 @@ func doneText(name string) string {
 		"switchover":         "The switchover has started. This page shows its progress.",
 	}[name]
 }
+
+// IsDoneWarning reports whether the confirmation message says that the action is incomplete.
+func (f frame) IsDoneWarning() bool { return f.Done == doneText("unplaced") }

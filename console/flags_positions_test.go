@@ -1,0 +1,40 @@
+package console_test
+
+import (
+	"net/url"
+	"testing"
+
+	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/experiment"
+)
+
+func TestCopyExperiment_isPlacedBesideTheOriginal(t *testing.T) {
+	t.Parallel()
+	const page = "/console/new-experiment?copy=trial"
+	s := newShop(t)
+	s.putChat(t, newBoolRule(`country == "US"`, false), newBoolRule(`plan == "staff"`, true), experiment.FlagRule{Experiment: "trial"}, newBoolRule("", true))
+	s.draftChatTest(t)
+	s.applySteps(t, "trial", client.Start)
+	checkSaved(t, s.resubmitForm(page, s.get(page), url.Values{"do": {"save"}, "name": {"Again"}}))
+	if rules := s.getChat(t).Rules; len(rules) != 5 || rules[2].Experiment != "trial" || rules[3].Experiment != "again" {
+		t.Errorf("the copy does not follow the original: %+v", rules)
+	}
+}
+
+func TestRestoreFlag_asksForConsentToABias(t *testing.T) {
+	t.Parallel()
+	const page = chatPage + "/restore?version=1"
+	s := newShop(t)
+	s.putChat(t)
+	s.putChat(t, newBoolRule(`country == "US"`, false), experiment.FlagRule{Experiment: "trial"})
+	s.draftChatTest(t)
+	s.applySteps(t, "trial", client.Start)
+	w := s.resubmitForm(page, s.get(page), nil)
+	if checkShows(t, w, "Nothing was saved", "position of the experiment trial is kept"); s.getChat(t).Version != 2 {
+		t.Fatal("the version was restored without consent")
+	}
+	checkSaved(t, s.resubmitForm(page, w, url.Values{"accept_bias": {"on"}}))
+	if rules := s.getChat(t).Rules; len(rules) != 1 || !rules[0].IsExperiment() {
+		t.Errorf("the rules are %+v, want only the position", rules)
+	}
+}
