@@ -42,9 +42,9 @@ func (f Flags) SwitchOff(ctx context.Context, key string) (experiment.FlagStatus
 	return fetch[experiment.FlagStatus](ctx, f.c, call{method: http.MethodPost, path: flagChangePath(ctx, key, "/switch-off")})
 }
 
-// SwitchOn releases the kill switch.
+// SwitchOn releases the kill switch. It honors Note.IfVersion.
 func (f Flags) SwitchOn(ctx context.Context, key string) (experiment.FlagStatus, error) {
-	return fetch[experiment.FlagStatus](ctx, f.c, call{method: http.MethodPost, path: flagChangePath(ctx, key, "/switch-on")})
+	return fetch[experiment.FlagStatus](ctx, f.c, call{method: http.MethodPost, path: flagChangePath(ctx, key, "/switch-on"), ifMatch: expectedETag(ctx)})
 }
 
 // Approve applies another user's proposal, which must still be pending.
@@ -59,9 +59,11 @@ func (f Flags) Reject(ctx context.Context, key string) error {
 }
 
 // Delete deletes a flag on which no experiment runs. Unless force is set, the flag must not have been evaluated in the last 7 days.
+// Delete honors Note.IfVersion.
 func (f Flags) Delete(ctx context.Context, key string, force bool) error {
 	path, query, _ := strings.Cut(flagChangePath(ctx, key, ""), "?")
-	return f.c.do(ctx, call{method: http.MethodDelete, path: strings.TrimSuffix(path+"?force="+strconv.FormatBool(force)+"&"+query, "&")}, nil)
+	path = strings.TrimSuffix(path+"?force="+strconv.FormatBool(force)+"&"+query, "&")
+	return f.c.do(ctx, call{method: http.MethodDelete, path: path, ifMatch: expectedETag(ctx)}, nil)
 }
 
 // Explain returns the values of q.Flags, or of all flags, each with the checks that led to the value. It stores nothing.

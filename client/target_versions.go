@@ -48,3 +48,11 @@ func targetPathWithNote(ctx context.Context, path string) string {
 	n.AcceptBias = false
 	return pathWithNote(experiment.WithNote(ctx, n), path)
 }
+
+// expectedETag returns the If-Match header for the Note.IfVersion in ctx, or "".
+func expectedETag(ctx context.Context) string {
+	if version := experiment.NoteOf(ctx).IfVersion; version != 0 {
+		return etag(version)
+	}
+	return ""
+}

@@ -47,9 +47,10 @@ func (t Targets) PutSegment(ctx context.Context, g experiment.Segment, version i
 	return putVersioned[experiment.Segment](ctx, t.c, "/v1/segments/"+url.PathEscape(g.Key), version, g)
 }
 
-// DeleteSegment deletes a segment that no flag, other segment or unarchived experiment uses.
+// DeleteSegment deletes a segment that no flag, other segment or unarchived experiment uses. It honors Note.IfVersion.
 func (t Targets) DeleteSegment(ctx context.Context, key string) error {
-	return t.c.do(ctx, call{method: http.MethodDelete, path: targetPathWithNote(ctx, targetPath(experiment.TargetSegment, key))}, nil)
+	path := targetPathWithNote(ctx, targetPath(experiment.TargetSegment, key))
+	return t.c.do(ctx, call{method: http.MethodDelete, path: path, ifMatch: expectedETag(ctx)}, nil)
 }
 
 // ListUnits replaces a segment's list of IDs with the given IDs, which all have the type unitType.

@@ -38,3 +38,18 @@ func TestRestoreFlag_asksForConsentToABias(t *testing.T) {
 		t.Errorf("the rules are %+v, want only the position", rules)
 	}
 }
+
+func TestFlagPage_outdatedPageSwitchesOffButNotOn(t *testing.T) {
+	t.Parallel()
+	s := newShop(t)
+	s.putChat(t)
+	s.putChat(t, newBoolRule("", true))
+	checkShows(t, s.get(chatPage), `name="version" value="2"`)
+	checkSaved(t, s.submitForm(chatPage, url.Values{"do": {"switch-off"}, "version": {"1"}}))
+	for _, button := range []string{"switch-on", "delete"} {
+		if s.submitForm(chatPage, url.Values{"do": {button}, "version": {"2"}}); !s.getChat(t).SwitchedOff {
+			t.Fatalf("%s has succeeded on an outdated page", button)
+		}
+	}
+	checkSaved(t, s.submitForm(chatPage, url.Values{"do": {"switch-on"}, "version": {"3"}}))
+}

@@ -10,6 +10,10 @@ type Note struct {
 	DryRun     bool // return the result without storing anything
 	AcceptBias bool // allow a change that would fail with a *BiasError
 
+	// IfVersion, unless 0, makes the deletion of a flag or a segment, or the release of a flag's kill switch, fail with ErrConflict if
+	// the object has another version. Other changes take the version as an argument.
+	IfVersion int64
+
 	Impact *Impact // if not nil, receives the effect of the change on feature flags
 }
 
@@ -24,4 +28,12 @@ func WithNote(ctx context.Context, n Note) context.Context {
 func NoteOf(ctx context.Context) Note {
 	n, _ := ctx.Value(noteKey{}).(Note)
 	return n
+}
+
+// CheckVersion returns ErrConflict if n expects another version of the changed object.
+func (n Note) CheckVersion(current int64) error {
+	if n.IfVersion != 0 && n.IfVersion != current {
+		return ErrConflict
+	}
+	return nil
 }

@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"context"
 	"errors"
 	"net/http"
 	"net/url"
@@ -111,4 +112,11 @@ func parseIfMatch(r *http.Request) (int64, error) {
 		return 0, experiment.ErrConflict
 	}
 	return version, nil
+}
+
+// withIfMatch returns the context of r, whose note expects the version in the If-Match header.
+func withIfMatch(r *http.Request) (_ context.Context, err error) {
+	note := experiment.NoteOf(r.Context())
+	note.IfVersion, err = parseIfMatch(r)
+	return experiment.WithNote(r.Context(), note), err
 }

@@ -48,14 +48,14 @@ func (s *server) listFlagRoutes() []route.Route {
 	}, {
 		Pattern: "DELETE /v1/flags/{key}", ID: "deleteFlag", Summary: "Delete an unused feature flag",
 		Access: route.Experiments(), Handler: route.NoBody(withKey(s.deleteFlag)),
-		Params: changeParams(route.Query[bool]("force", "Delete the flag although an application evaluated it in the last 7 days.")),
+		Params: changeParams(route.Query[bool]("force", "Delete the flag although an application evaluated it in the last 7 days."), ifMatchParam()),
 	}, {
 		Pattern: "POST /v1/flags/{key}/switch-off", ID: "switchFlagOff", Summary: "Activate a flag's kill switch, so that every unit gets the default value",
 		Access: route.Experiments(), Handler: route.NoBody(withFlagETag(s.switchFlagOff)), Params: changeParams(), Responses: describeETag(),
 	}, {
 		Pattern: "POST /v1/flags/{key}/switch-on", ID: "switchFlagOn", Summary: "Release a flag's kill switch",
 		Description: "A release that needs approval is stored as a change request, and the response has the status 409.",
-		Access:      route.Experiments(), Handler: route.NoBody(withFlagETag(s.switchFlagOn)), Params: changeParams(), Responses: describeETag(),
+		Access:      route.Experiments(), Handler: route.NoBody(withFlagETag(s.switchFlagOn)), Params: changeParams(ifMatchParam()), Responses: describeETag(),
 	}, {
 		Pattern: "POST /v1/flags/{key}/approve", ID: "approveFlagProposal", Summary: "Approve and apply the proposed change of a flag",
 		Access: route.Experiments(), Handler: route.Decoding[wire.FlagApproval](withFlagETag(s.approveFlag)), Params: changeParams(), Responses: describeETag(),
@@ -156,7 +156,11 @@ func (s *server) deleteFlag(r *route.Request, key string) (route.None, error) {
 	if err != nil {
 		return route.None{}, err
 	}
-	return route.None{}, s.Flags.Delete(r.Context(), key, force)
+	ctx, err := withIfMatch(r.Request)
+	if err != nil {
+		return route.None{}, err
+	}
+	return route.None{}, s.Flags.Delete(ctx, key, force)
 }
 
 func (s *server) switchFlagOff(r *route.Request, key string) (experiment.FlagStatus, error) {
@@ -164,7 +168,11 @@ func (s *server) switchFlagOff(r *route.Request, key string) (experiment.FlagSta
 }
 
 func (s *server) switchFlagOn(r *route.Request, key string) (experiment.FlagStatus, error) {
-	return s.Flags.SetKillSwitch(r.Context(), key, false)
+	ctx, err := withIfMatch(r.Request)
+	if err != nil {
+		return experiment.FlagStatus{}, err
+	}
+	return s.Flags.SetKillSwitch(ctx, key, false)
 }
 
 func (s *server) approveFlag(r *route.Request, key string) (experiment.FlagStatus, error) {

@@ -185,6 +185,9 @@ func (s *server) listTransitionRoutes() (rows []route.Route) {
 		if t.Step.To == experiment.StateStopped {
 			row.Body = &route.Body{Content: route.Content{route.MediaJSON: experiment.Outcome{}}, Optional: true}
 		}
+		if t.Step.SwitchOff {
+			row.Description = "The request succeeds even if If-Match names another version."
+		}
 		if t.Step.NewRun {
 			row.Params = changeParams(requiredIfMatchParam())
 		}

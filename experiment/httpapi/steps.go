@@ -33,7 +33,9 @@ func (st stepRequest) endsRun() bool { return st.To == experiment.StateStopped |
 func (s *server) handleTransition(r *route.Request, key string, t experiment.Transition) (wire.Experiment, error) {
 	step := stepRequest{Step: t.Step, transition: t, hasOutcome: t.Step.To == experiment.StateStopped && r.ContentLength != 0}
 	version, err := parseIfMatch(r.Request)
-	if err != nil {
+	if step.SwitchOff { // An edit by someone else must not keep a harmful treatment alive.
+		version = 0
+	} else if err != nil {
 		return wire.Experiment{}, err
 	}
 	if step.NewRun && r.Header.Get("If-Match") == "" {

@@ -58,7 +58,7 @@ func listTargetRoutes(targets Targets, logger *slog.Logger) []route.Route {
 		Access: route.Experiments(), Handler: route.Decoding[segmentJSON](s.putSegment), Params: changeParams(ifMatchParam()), Responses: describeETag(),
 	}, {
 		Pattern: "DELETE /v1/segments/{key}", ID: "deleteSegment", Summary: "Delete an audience segment that no rule uses",
-		Access: route.Experiments(), Handler: route.NoBody(withKey(s.deleteSegment)), Params: changeParams(),
+		Access: route.Experiments(), Handler: route.NoBody(withKey(s.deleteSegment)), Params: changeParams(ifMatchParam()),
 	}, {
 		Pattern: "PUT /v1/segments/{key}/units", ID: "listUnits", Summary: "Replace the list of units of a segment",
 		Access: route.Experiments(), Handler: route.NoBody(withKey(s.putSegmentUnits)), Responses: describeETag(),
@@ -195,7 +195,11 @@ func (s *targetServer) deleteSegment(r *route.Request, key string) (route.None, 
 	if !ok {
 		return route.None{}, kindNoRoute.problem("this server's store does not support deleting segments")
 	}
-	return route.None{}, deleter.DeleteSegment(r.Context(), key)
+	ctx, err := withIfMatch(r.Request)
+	if err != nil {
+		return route.None{}, err
+	}
+	return route.None{}, deleter.DeleteSegment(ctx, key)
 }
 
 func (s *targetServer) putSegment(r *route.Request) (segmentJSON, error) {

@@ -1,6 +1,7 @@
 package pgstore
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -150,7 +151,7 @@ func (s *Store) PutSegment(ctx context.Context, g experiment.Segment, version in
 }
 
 // DeleteSegment removes a segment that no rule uses, with its ID list. The history stays, because reports of archived experiments
-// list the edits of their segments. It returns an *experiment.InvalidError or experiment.ErrNotFound.
+// list the edits of their segments. It returns an *experiment.InvalidError, experiment.ErrConflict or experiment.ErrNotFound.
 func (s *Store) DeleteSegment(ctx context.Context, key string) error {
 	var deleted experiment.Segment
 	err := s.change(ctx, func(ctx context.Context, tx pgx.Tx) (done bool, err error) {
@@ -158,7 +159,7 @@ func (s *Store) DeleteSegment(ctx context.Context, key string) error {
 		if errors.Is(err, experiment.ErrNotFound) && deleted.Key != "" { // An earlier attempt has committed.
 			return true, nil
 		}
-		if err != nil {
+		if err := cmp.Or(err, experiment.NoteOf(ctx).CheckVersion(g.Version)); err != nil {
 			return false, err
 		}
 		if err := s.impacts.CheckSegmentUnused(ctx, tx, key); err != nil {

@@ -87,7 +87,7 @@ func (p *flagPage) load(v *web.Visit) (err error) {
 
 // submit handles the pressed button. It returns the path to redirect to, or "" to show the form again.
 func (p *flagPage) submit(v *web.Visit) (next string, err error) {
-	flags, key, ctx := v.API.Flags(), p.Stored.Key, experiment.WithNote(v.Ctx, experiment.Note{Reason: cmp.Or(v.Posted("comment"), p.Reason)})
+	flags, key, ctx := v.API.Flags(), p.Stored.Key, experiment.WithNote(v.Ctx, experiment.Note{Reason: cmp.Or(v.Posted("comment"), p.Reason), IfVersion: p.Version})
 	switch v.Posted("do") {
 	case "switch-off":
 		_, err = flags.SwitchOff(ctx, key)

@@ -73,8 +73,9 @@ func editSegment(v *web.Visit, files *uploadstore.Store) error {
 		p.Version = p.Is.Version
 		done, err = p.replaceList(v, files, button)
 	case button == "delete":
+		ctx := experiment.WithNote(v.Ctx, experiment.Note{IfVersion: p.Version})
 		p.Version = p.Is.Version
-		if err = v.API.Targets().DeleteSegment(v.Ctx, p.Key); err == nil {
+		if err = v.API.Targets().DeleteSegment(ctx, p.Key); err == nil {
 			return v.Redirect(web.Root + "segments?done=segment-deleted")
 		}
 		err = p.AddAPIError(err)

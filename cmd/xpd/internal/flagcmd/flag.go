@@ -29,8 +29,8 @@ type Flag struct {
 
 	Create    createFlagCmd  `cmd:"" help:"Create a flag without rules." detail:"Add rules with xpd flag rollout, xpd apply or the console."`
 	Rollout   rolloutFlagCmd `cmd:"" help:"Set the percentage of a rule, or roll the rule back with 0." detail:"The command replaces the rule's schedule. It adds a rule if the flag has no rules, or no rule with the condition of --when. Without --rule and --when, the command changes the flag's only rule, even if that rule has a condition. To add a rule for all units, pass --when with an empty value."`
-	SwitchOff switchFlagCmd  `cmd:"" help:"Give every unit the default value immediately (kill switch)."`
-	SwitchOn  switchFlagCmd  `cmd:"" help:"Apply the flag's rules and experiments again after switch-off."`
+	SwitchOff switchOffCmd   `cmd:"" help:"Give every unit the default value immediately (kill switch)."`
+	SwitchOn  switchOnCmd    `cmd:"" help:"Apply the flag's rules and experiments again after switch-off."`
 	Restore   restoreFlagCmd `cmd:"" help:"Restore the definition of an earlier version." detail:"The change needs approval like any other change. The kill switch stays unchanged."`
 	Approve   approveFlagCmd `cmd:"" help:"Show or approve the proposed change of a flag."`
 	Reject    rejectFlagCmd  `cmd:"" help:"Reject or withdraw the proposed change of a flag."`

@@ -7,8 +7,6 @@ import (
 	"io"
 	"net/http"
 
-	"github.com/alecthomas/kong"
-
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/cmd/internal/clihelp"
 	"github.com/xpd-platform/xpd/cmd/internal/output"
@@ -98,15 +96,24 @@ func parseFlagValue(t experiment.FlagType, option string, text *string, booleanD
 	return experiment.Value{}, fmt.Errorf("%s is required for a flag of the type %s", option, t)
 }
 
-type switchFlagCmd struct{ flagChangeOptions }
+type switchOffCmd struct{ flagChangeOptions }
 
-// Run activates or releases the kill switch, as the subcommand's name selects.
-func (c *switchFlagCmd) Run(ctx context.Context, s command.Streams, parsed *kong.Context) error {
+// Run activates the kill switch.
+func (c *switchOffCmd) Run(ctx context.Context, s command.Streams) error {
 	return c.runChange(ctx, s, func(ctx context.Context, flags client.Flags) (experiment.FlagStatus, error) {
-		if parsed.Selected().Name == "switch-off" {
-			return flags.SwitchOff(ctx, c.Key)
-		}
-		return flags.SwitchOn(ctx, c.Key)
+		return flags.SwitchOff(ctx, c.Key)
+	})
+}
+
+type switchOnCmd struct {
+	flagChangeOptions
+	command.VersionCondition
+}
+
+// Run releases the kill switch.
+func (c *switchOnCmd) Run(ctx context.Context, s command.Streams) error {
+	return c.runChange(ctx, s, func(ctx context.Context, flags client.Flags) (experiment.FlagStatus, error) {
+		return flags.SwitchOn(c.ExpectVersion(ctx), c.Key)
 	})
 }
 
@@ -156,6 +163,7 @@ func (c *rejectFlagCmd) Run(ctx context.Context, s command.Streams) error {
 
 type deleteFlagCmd struct {
 	flagChangeOptions
+	command.VersionCondition
 
 	Force bool `help:"Delete the flag although an application evaluated it in the last 7 days."`
 }
@@ -163,6 +171,6 @@ type deleteFlagCmd struct {
 // Run deletes the flag.
 func (c *deleteFlagCmd) Run(ctx context.Context, s command.Streams) error {
 	return command.RunDeletion(c.withNote(ctx), c.ServiceFlags, s, "the flag", c.Key, func(ctx context.Context, cl *client.Client) error {
-		return cl.Flags().Delete(ctx, c.Key, c.Force)
+		return cl.Flags().Delete(c.ExpectVersion(ctx), c.Key, c.Force)
 	})
 }

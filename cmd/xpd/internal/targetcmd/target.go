@@ -35,6 +35,7 @@ type deleteSegmentCmd struct {
 	Key    string `arg:"" help:"Key of the segment."`
 	Reason string `placeholder:"TEXT" help:"Reason for the deletion, recorded in the node's log."`
 
+	command.VersionCondition
 	command.ChangeFlags
 	command.ServiceFlags
 }
@@ -43,7 +44,7 @@ type deleteSegmentCmd struct {
 func (c *deleteSegmentCmd) Run(ctx context.Context, s command.Streams) error {
 	ctx = experiment.WithNote(ctx, experiment.Note{Reason: c.Reason, DryRun: c.DryRun})
 	return command.RunDeletion(ctx, c.ServiceFlags, s, "the segment", c.Key, func(ctx context.Context, cl *client.Client) error {
-		return cl.Targets().DeleteSegment(ctx, c.Key)
+		return cl.Targets().DeleteSegment(c.ExpectVersion(ctx), c.Key)
 	})
 }
 

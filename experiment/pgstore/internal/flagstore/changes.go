@@ -154,8 +154,8 @@ func (s *Store) checkDefinition(ctx context.Context, e *edit, d experiment.FlagD
 	return s.CheckNodes(ctx, e.tx)
 }
 
-// SetKillSwitch activates or releases the kill switch of a flag. Activating never needs approval. It returns experiment.ErrNotFound,
-// or an *experiment.AgreementError if the release was stored as a change request.
+// SetKillSwitch activates or releases the kill switch of a flag. Activating never needs approval, and ignores Note.IfVersion. It
+// returns experiment.ErrNotFound, experiment.ErrConflict, or an *experiment.AgreementError if the release was stored as a change request.
 func (s *Store) SetKillSwitch(ctx context.Context, key string, off bool) (experiment.FlagStatus, error) {
 	toggle := func(ctx context.Context, e *edit) error {
 		if off {
@@ -166,6 +166,9 @@ func (s *Store) SetKillSwitch(ctx context.Context, key string, off bool) (experi
 			return notFoundError(key)
 		case e.current.SwitchedOff == off:
 			return nil
+		}
+		if err := e.note.CheckVersion(e.current.Version); err != nil && !off {
+			return err
 		}
 		e.changes = experiment.FlagChanges(e.current.FeatureFlag, experiment.FeatureFlag{FlagDefinition: e.current.FlagDefinition, SwitchedOff: off})
 		return e.save(ctx, e.current.FlagDefinition, off)
@@ -234,7 +237,7 @@ WITH proposal AS (DELETE FROM feature_flag_proposal WHERE key = $1), usage AS (D
 DELETE FROM feature_flag WHERE key = $1`
 
 // Delete removes an unused flag, and keeps its history. With force, it also removes a flag that was evaluated recently. It returns
-// an *experiment.InvalidError or experiment.ErrNotFound.
+// an *experiment.InvalidError, experiment.ErrConflict or experiment.ErrNotFound.
 func (s *Store) Delete(ctx context.Context, key string, force bool) error {
 	attempted := false
 	_, err := s.runEdit(ctx, key, func(ctx context.Context, e *edit) error {
@@ -244,7 +247,7 @@ func (s *Store) Delete(ctx context.Context, key string, force bool) error {
 		case e.current.Key == "":
 			return notFoundError(key)
 		}
-		if err := cmp.Or(e.current.CheckDelete(force, e.now), e.checkGuardedDeletion(ctx)); err != nil {
+		if err := cmp.Or(e.note.CheckVersion(e.current.Version), e.current.CheckDelete(force, e.now), e.checkGuardedDeletion(ctx)); err != nil {
 			return err
 		}
 		attempted, e.written, e.gate.Approved = true, true, true // An admin needs no approver.

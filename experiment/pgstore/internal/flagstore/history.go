@@ -25,7 +25,9 @@ type recorder struct {
 	placed []string // the draft experiments to which the change gives a position
 }
 
-func (e *edit) recorder() recorder { return recorder{tx: e.tx, old: e.current, note: e.note, at: e.now} }
+func (e *edit) recorder() recorder {
+	return recorder{tx: e.tx, old: e.current, note: e.note, at: e.now}
+}
 
 // recordVersion keeps or discards the pending proposal after next was saved, and notifies the receivers.
 func (r recorder) recordVersion(ctx context.Context, next experiment.FeatureFlag) error {
