@@ -118,7 +118,7 @@ func TestShipForm_keepsTheLiveRollout(t *testing.T) {
 	w = s.get(ship)
 	checkShows(t, w, `value="0"`, "50 % from")
 	w = s.resubmitForm(ship, w, nil)
-	checkShows(t, w, "No unit gets another value")
+	checkShows(t, w, "No user gets another value")
 	checkSaved(t, s.resubmitForm(ship, w, nil))
 	if after := s.getChat(t); after.Version != before.Version {
 		t.Errorf("confirming the form changed the flag: %+v", after.Rules)

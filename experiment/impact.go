@@ -38,10 +38,12 @@ func (r CanceledReview) Describe() string {
 
 // FlagImpact says how a change affects the values of one feature flag.
 type FlagImpact struct {
-	Flag    string      `json:"flag"`
-	Owner   string      `json:"owner,omitempty"`
-	Moves   []ValueMove `json:"moves,omitempty"`
-	Omitted int         `json:"omitted,omitempty"` // The number of further moves that are not listed.
+	Flag     string      `json:"flag"`
+	Owner    string      `json:"owner,omitempty"`
+	UnitType string      `json:"unit_type,omitempty"`
+	Pairs    []ValuePair `json:"pairs,omitempty"`   // Every pair of an old and a new value.
+	Moves    []ValueMove `json:"moves,omitempty"`   // The groups of units. Each pair has at least one move.
+	Omitted  int         `json:"omitted,omitempty"` // The number of further moves that are not listed.
 
 	// Units move only to the default value, or from a treatment to the control of its experiment.
 	Rollback       bool     `json:"rollback,omitempty"`
@@ -69,18 +71,12 @@ type ValueMove struct {
 
 // Describe returns the move in one line, without its time.
 func (m ValueMove) Describe() string {
-	describe := func(v Value, source string) string {
-		if v == (Value{}) {
-			return source
-		}
-		return v.Abbreviate() + " (" + source + ")"
-	}
-	text := fmt.Sprintf("from %s to %s for ", describe(m.From, m.FromSource), describe(m.To, m.ToSource))
+	text := describeValues(m.From, m.To, m.FromSource, m.ToSource) + " for "
 	if m.Percent < 100 {
 		text += fmt.Sprintf("up to %g %% of ", m.Percent)
 	}
 	if text += m.Audience; m.Dormant {
-		text += ", once a kill switch is toggled or an experiment resumes"
+		text += dormantNote
 	}
 	return text
 }

@@ -57,9 +57,11 @@ func (v Value) Literal() string {
 }
 
 // Abbreviate returns Literal, cut to a length that fits a table cell or a title.
-func (v Value) Abbreviate() string {
+func (v Value) Abbreviate() string { return abbreviate(v.Literal()) }
+
+func abbreviate(literal string) string {
 	const maxRunes = 60
-	text := []rune(v.Literal())
+	text := []rune(literal)
 	if len(text) > maxRunes {
 		return string(text[:maxRunes-1]) + "…"
 	}

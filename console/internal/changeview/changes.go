@@ -139,6 +139,8 @@ type Change struct {
 	Field, From, To string
 	Effect          display.Label // which units the change affects
 	Why             string        // the explanation of Effect
+
+	Paths []experiment.PathChange // the differences inside a JSON value, which replace From and To
 }
 
 // NewChanges formats changes for display. Their values must be as decoded from JSON.
@@ -146,7 +148,9 @@ func NewChanges(changes []experiment.Change) []Change {
 	out := make([]Change, 0, len(changes))
 	for _, c := range changes {
 		from, to := formatChange(c)
-		out = append(out, Change{Field: display.FieldName(c.Field), From: from, To: to, Effect: effectOf(c.Effect), Why: display.Sentence(c.Why)})
+		out = append(out, Change{
+			Field: display.FieldName(c.Field), From: from, To: to, Effect: effectOf(c.Effect), Why: display.Sentence(c.Why), Paths: c.ListChangedPaths(),
+		})
 	}
 	return out
 }

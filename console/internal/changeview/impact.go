@@ -5,10 +5,12 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/xpd-platform/xpd/console/internal/display"
 	"github.com/xpd-platform/xpd/console/internal/web"
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/words"
 )
 
 // ImpactView is the data of the template "impact", which every preview uses to show the affected flags.
@@ -24,7 +26,17 @@ type ImpactView struct {
 type FlagImpactView struct {
 	experiment.FlagImpact
 
-	Lines []moveView
+	Units string // the plural of the flag's unit type
+	Lines []pairView
+}
+
+// pairView describes the units that move from one value to another.
+type pairView struct {
+	experiment.ValuePair
+
+	Paths   []experiment.PathChange // the differences between two JSON values
+	Summary string                  // the number of groups with their share
+	Moves   []moveView
 }
 
 // moveView describes a group of units that gets another value.
@@ -36,10 +48,20 @@ type moveView struct {
 }
 
 // HasFrom reports whether the flag had a value before the change.
-func (m moveView) HasFrom() bool { return m.From != experiment.Value{} }
+func (p pairView) HasFrom() bool { return p.From != experiment.Value{} }
 
 // HasTo reports whether the flag has a value after the change.
-func (m moveView) HasTo() bool { return m.To != experiment.Value{} }
+func (p pairView) HasTo() bool { return p.To != experiment.Value{} }
+
+// Subject returns Units for the start of a sentence.
+func (f FlagImpactView) Subject() string { return display.SentenceCase(f.Units) }
+
+// HasOppositePairs reports whether units move in both directions between two values.
+func (f FlagImpactView) HasOppositePairs() bool {
+	return slices.ContainsFunc(f.Lines, func(p pairView) bool {
+		return slices.ContainsFunc(f.Lines, func(o pairView) bool { return o.From == p.To && o.To == p.From })
+	})
+}
 
 // DescribeImpact formats the impact of a change on all affected flags.
 func DescribeImpact(v *web.Visit, impact experiment.Impact) *ImpactView {
@@ -60,21 +82,41 @@ func DescribeImpactIfRelevant(v *web.Visit, impact experiment.Impact, usedByFlag
 
 // DescribeFlagImpact formats the impact of a change on one flag.
 func DescribeFlagImpact(v *web.Visit, f experiment.FlagImpact) FlagImpactView {
-	view := FlagImpactView{FlagImpact: f}
-	for _, m := range f.Moves {
-		line := moveView{ValueMove: m, Units: display.SentenceCase(m.Audience)}
-		if m.Percent < 100 {
-			line.Units = "Up to " + strconv.FormatFloat(m.Percent, 'f', -1, 64) + "\u00a0% of " + m.Audience
+	view := FlagImpactView{FlagImpact: f, Units: words.Plural(cmp.Or(f.UnitType, "unit"))}
+	nameUnits := strings.NewReplacer("all units", "all "+view.Units, "units that ", view.Units+" that ")
+	for _, p := range f.ListPairs() {
+		line := pairView{ValuePair: p, Paths: p.From.ListChangedPaths(p.To), Summary: words.CountNoun(p.Groups, "group") + " of " + view.Units}
+		if p.Percent < 100 {
+			line.Summary += ", together up to " + formatPercent(p.Percent) + " of all " + view.Units
 		}
-		if !m.At.IsZero() {
-			line.When = "From " + display.DayAndTime(m.At, v.Zone) + ". "
+		if when := describeTime(v, p.At, p.Dormant); when != "" {
+			line.Summary += ". " + when
 		}
-		if m.Dormant {
-			line.When += "Only after a kill switch is toggled or an experiment resumes."
+		for _, m := range f.ListMoves(p) {
+			units := nameUnits.Replace(m.Audience)
+			if m.Percent < 100 {
+				units = "up to " + formatPercent(m.Percent) + " of " + units
+			}
+			line.Moves = append(line.Moves, moveView{ValueMove: m, Units: display.SentenceCase(units), When: describeTime(v, m.At, m.Dormant)})
 		}
 		view.Lines = append(view.Lines, line)
 	}
 	return view
+}
+
+func formatPercent(percent float64) string {
+	return strconv.FormatFloat(percent, 'f', -1, 64) + "\u00a0%"
+}
+
+// describeTime says when units move, or returns "" if they move at once.
+func describeTime(v *web.Visit, at time.Time, isDormant bool) (text string) {
+	if !at.IsZero() {
+		text = "From " + display.DayAndTime(at, v.Zone) + ". "
+	}
+	if isDormant {
+		text += "Only after a kill switch is toggled or an experiment resumes."
+	}
+	return text
 }
 
 // AffectsUnits reports whether a flag changes its value for any unit. The receiver may be nil.

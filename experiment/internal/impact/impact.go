@@ -16,8 +16,8 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 )
 
-// maxListedMoves limits the moves that are listed for one flag.
-const maxListedMoves = 12
+// maxListedMoves limits the moves that are listed for one flag, except for the first move of each pair of values.
+const maxListedMoves = 100
 
 // Kinds of subjects.
 const (
@@ -154,19 +154,10 @@ func editsDefinition(before *side) bool {
 
 // summarizeMoves describes the moves of one flag.
 func summarizeMoves(before, after *side, key string, moves []move) experiment.FlagImpact {
-	c := before.change
-	f := experiment.FlagImpact{Flag: key, Owner: cmp.Or(before.flags[key], after.flags[key]).Owner, Rollback: rollsBack(before.flags[key], moves)}
+	c, flag := before.change, cmp.Or(before.flags[key], after.flags[key])
+	f := listMoves(moves, c.Tester)
+	f.Flag, f.Owner, f.UnitType, f.Rollback = key, flag.Owner, flag.UnitType, rollsBack(before.flags[key], moves)
 	for _, m := range moves {
-		if c.Tester != nil {
-			m.Audience, m.Percent = c.Tester.describeAudience(), 100
-		}
-		switch {
-		case m.redundant || slices.Contains(f.Moves, m.ValueMove):
-		case len(f.Moves) < maxListedMoves:
-			f.Moves = append(f.Moves, m.ValueMove)
-		default:
-			f.Omitted++
-		}
 		for _, pair := range [][2]*branch{{m.from, m.to}, {m.to, m.from}} {
 			if e := pair[0].experiment; pair[0].enrolled && pair[1].excludes && c.Kind != KindExperiment && !togglesFlagSwitch(before, after) {
 				f.Biases = appendNew(f.Biases, e)
@@ -181,6 +172,27 @@ func summarizeMoves(before, after *side, key string, moves []move) experiment.Fl
 		}
 	}
 	f.BiasingSteps = listBiasingSteps(after, key)
+	return f
+}
+
+// listMoves returns an impact with only the pairs of values and the distinct moves. tester may be nil.
+func listMoves(moves []move, tester *TesterChange) (f experiment.FlagImpact) {
+	var complete experiment.FlagImpact
+	seenMoves, seenPairs := map[experiment.ValueMove]bool{}, map[[2]experiment.Value]bool{}
+	for _, m := range moves {
+		if tester != nil {
+			m.Audience, m.Percent = tester.describeAudience(), 100
+		}
+		if m.redundant || seenMoves[m.ValueMove] {
+			continue
+		}
+		pair := [2]experiment.Value{m.From, m.To}
+		if complete.Moves = append(complete.Moves, m.ValueMove); len(f.Moves) < maxListedMoves || !seenPairs[pair] {
+			f.Moves = append(f.Moves, m.ValueMove)
+		}
+		seenMoves[m.ValueMove], seenPairs[pair] = true, true
+	}
+	f.Pairs, f.Omitted = complete.ListPairs(), len(complete.Moves)-len(f.Moves)
 	return f
 }
 

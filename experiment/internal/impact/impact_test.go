@@ -130,3 +130,29 @@ func TestAssess_workGrowsLinearlyWithFlagsAndExperiments(t *testing.T) { //nolin
 		t.Errorf("100 flags take %g allocations, and 1,000 flags take %g", few, many)
 	}
 }
+
+func TestAssess_hidesNoPairOfValues(t *testing.T) {
+	t.Parallel()
+	var before, after []experiment.FlagRule
+	for i := range 15 {
+		before, after = append(before, newRule(fmt.Sprint("age == ", i), "a", 100)), append(after, newRule(fmt.Sprint("size == ", i), "b", 100))
+	}
+	before = append(before, newRule("", "last", 1))
+	f := impact.Assess(impact.Change{
+		Subject: impact.Subject{Kind: impact.KindFlag, Key: "f"}, Before: newDefinitions(before...), After: newDefinitions(after...), Now: flagtest.Now,
+	}).Flags[0]
+	var got []string
+	for _, p := range f.Pairs {
+		if got = append(got, p.Describe()); len(f.ListMoves(p)) == 0 {
+			t.Errorf("no move is listed for the pair %s", p.Describe())
+		}
+	}
+	want := []string{
+		`from "a" to "b" for 225 groups of units`, `from "a" to "off" for 15 groups of units`,
+		`from "last" to "b" for 15 groups of units, together up to 15 % of all units`,
+		`from "last" to "off" for 1 group of units, together up to 1 % of all units`, `from "off" to "b" for 15 groups of units`,
+	}
+	if diff := cmp.Diff(want, got); diff != "" || f.Omitted == 0 || len(f.Moves)+f.Omitted != 271 {
+		t.Errorf("%d moves are listed and %d are omitted; pairs (-want +got):\n%s", len(f.Moves), f.Omitted, diff)
+	}
+}

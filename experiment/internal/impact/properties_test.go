@@ -169,6 +169,9 @@ func (w *world) checkAssessment(t *testing.T, a action, got impact.Assessment, c
 				return m.From == o.from && m.To == o.to && !m.Dormant && !m.At.After(now)
 			}
 			require(f.Omitted > 0 || slices.ContainsFunc(f.Moves, isShown), "the preview misses a move", o)
+			require(slices.ContainsFunc(f.Pairs, func(p experiment.ValuePair) bool {
+				return p.From == o.from && p.To == o.to && !p.Dormant && !p.At.After(now)
+			}), "the preview misses a pair of values", o)
 			require(!f.Rollback || o.isRollback(w.d) || a.isUrgent, "the preview wrongly shows a rollback", o)
 			requireRights(o, w.d)
 			if key := w.findExcluded(o); key != "" && a.Kind != impact.KindExperiment && a.name != "switch" {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"strings"
+	"time"
 
 	"github.com/xpd-platform/xpd/cmd/internal/output"
 	"github.com/xpd-platform/xpd/experiment"
@@ -14,7 +15,13 @@ import (
 func FormatChange(c experiment.Change) string {
 	from, to := formatUnescapedJSON(c.From), formatUnescapedJSON(c.To)
 	text := fmt.Sprintf("~ %s: %s → %s", c.Field, from, to)
-	switch {
+	switch paths := c.ListChangedPaths(); {
+	case len(paths) > 0:
+		parts := make([]string, len(paths))
+		for i, p := range paths {
+			parts[i] = output.OneLine(p.Describe())
+		}
+		text = fmt.Sprintf("~ %s: %s", c.Field, strings.Join(parts, ", "))
 	case c.From == nil:
 		text = fmt.Sprintf("+ %s: %s", c.Field, to)
 	case c.To == nil:
@@ -42,7 +49,7 @@ func PrintChanges(w io.Writer, changes []experiment.Change) {
 	}
 }
 
-// PrintImpact prints one line for each group of units that gets another value of a flag, each flag that loses its guard, and each
+// PrintImpact prints one line for each pair of an old and a new value of a flag, each flag that loses its guard, and each
 // canceled review.
 func PrintImpact(w io.Writer, indent string, i experiment.Impact) {
 	for _, flag := range i.Unguarded {
@@ -52,15 +59,32 @@ func PrintImpact(w io.Writer, indent string, i experiment.Impact) {
 		fmt.Fprintf(w, "%simpact: the change cancels %s\n", indent, r.Describe())
 	}
 	for _, f := range i.Flags {
-		for _, m := range f.Moves {
-			line := fmt.Sprintf("%simpact: %s changes %s", indent, f.Flag, output.OneLine(m.Describe()))
-			if !m.At.IsZero() {
-				line += ", from " + m.At.Local().Format("2006-01-02 15:04")
-			}
-			fmt.Fprintln(w, line)
+		printFlagImpact(w, indent, f)
+	}
+}
+
+// printFlagImpact prints one line for each pair of values. The groups of the pairs that have several groups follow.
+func printFlagImpact(w io.Writer, indent string, f experiment.FlagImpact) {
+	printLine := func(prefix, text string, at time.Time) {
+		if !at.IsZero() {
+			text += ", from " + at.Local().Format("2006-01-02 15:04")
 		}
-		if f.Omitted > 0 {
-			fmt.Fprintf(w, "%simpact: %s changes for further groups of units: %d\n", indent, f.Flag, f.Omitted)
+		fmt.Fprintln(w, indent+prefix+output.OneLine(text))
+	}
+	var groups []experiment.ValueMove
+	for _, p := range f.ListPairs() {
+		text := p.Describe()
+		if moves := f.ListMoves(p); p.Groups == 1 && len(moves) == 1 {
+			text = moves[0].Describe()
+		} else {
+			groups = append(groups, moves...)
 		}
+		printLine("impact: "+f.Flag+" changes ", text, p.At)
+	}
+	for _, m := range groups {
+		printLine("    group: ", m.Describe(), m.At)
+	}
+	if f.Omitted > 0 {
+		fmt.Fprintf(w, "%s    groups that are not listed: %d\n", indent, f.Omitted)
 	}
 }
