@@ -15,6 +15,8 @@ type Impact struct {
 	ApprovalDomain string `json:"approval_domain,omitempty"`
 	// The approvals, proposals and change requests that end with the change, because they would now have an impact that nobody has reviewed.
 	Canceled []CanceledReview `json:"canceled,omitempty"`
+	// A warning that the change ends a kill switch or a pause that a guardrail has caused, with the guardrail's reason.
+	Guardrail string `json:"guardrail,omitempty"`
 }
 
 // CanceledReview is a change request, or else the approval of an experiment or the proposal for a flag, that another change ends.

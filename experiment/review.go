@@ -40,6 +40,9 @@ type Review struct {
 	// Only shipping to everyone needs approval, because the experiment and the domain have no units in common.
 	ShippingOnly bool `json:"shipping_only,omitempty"`
 
+	// A warning that a guardrail has switched the experiment off or paused it, with the guardrail's reason.
+	Guardrail string `json:"guardrail,omitempty"`
+
 	Rejected   bool               `json:"rejected,omitempty"`   // An approver has rejected the current version, so the version cannot go live.
 	Rejections []VersionRejection `json:"rejections,omitempty"` // The rejections of all versions. The oldest rejection is first.
 }
@@ -60,6 +63,7 @@ func NewReview(domain string, versions []Version, agreements []Agreement) Review
 		r.Waits = !isApproved(agreements, current.Version)
 	} else {
 		r.Changes, r.Waits = unapprovedChanges(versions, agreements)
+		r.Guardrail = DescribeGuardrailStop(versions)
 	}
 	return r
 }

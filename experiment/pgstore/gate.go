@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/jackc/pgx/v5"
 
@@ -139,6 +140,9 @@ func (s *Store) assessChange(ctx context.Context, tx pgx.Tx, c *impact.Change, g
 	if err := checkFlagOwners(ctx, a); err != nil {
 		return a, err
 	}
+	if a.Guardrail, err = describeOverruledGuardrail(ctx, tx, c); err != nil {
+		return a, err
+	}
 	if gate.Check != nil {
 		err = gate.Check(a.Impact)
 	}
@@ -146,6 +150,21 @@ func (s *Store) assessChange(ctx context.Context, tx pgx.Tx, c *impact.Change, g
 		a.ApprovalDomain = ""
 	}
 	return a, err
+}
+
+// describeOverruledGuardrail returns Impact.Guardrail for the change c, which tx has written.
+func describeOverruledGuardrail(ctx context.Context, tx pgx.Tx, c *impact.Change) (string, error) {
+	old, _ := c.Before.FindExperiment(c.Key)
+	next, _ := c.After.FindExperiment(c.Key)
+	continues := !next.SwitchedOff && (old.SwitchedOff || old.State == experiment.StatePaused && next.State == experiment.StateRunning)
+	if c.Kind != impact.KindExperiment || !continues || old.Run == nil || next.Run == nil || old.Run.ID != next.Run.ID {
+		return "", nil
+	}
+	histories, err := readHistories(ctx, tx, []experiment.Experiment{old})
+	if err != nil {
+		return "", err
+	}
+	return experiment.DescribeGuardrailStop(slices.DeleteFunc(histories[old.ID], func(v experiment.Version) bool { return v.Version > old.Version })), nil
 }
 
 // checkFlagOwners returns an error if the caller may not change what one of the affected flags serves.

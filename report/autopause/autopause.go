@@ -25,7 +25,7 @@ import (
 )
 
 // Author is the author that the version history records for automatic changes.
-const Author = "xpd"
+const Author = experiment.AutomaticAuthor
 
 // Upper bounds on the probability that a healthy experiment is ever paused by each check.
 const (

@@ -28,7 +28,7 @@ type Harm struct {
 }
 
 // String describes the violation. The wording must not change: the text is stored in the version history, where
-// isOverruled and content.Names.Reason look for it.
+// isOverruled, content.Names.Reason and experiment.DescribeGuardrailStop look for it.
 func (h Harm) String() string {
 	return fmt.Sprintf("%s is worse in %s than in the control", h.Metric, h.Treatment)
 }

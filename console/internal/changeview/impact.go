@@ -19,6 +19,7 @@ type ImpactView struct {
 	Unguarded      []string
 	ApprovalDomain string
 	Canceled       []experiment.CanceledReview
+	Guardrail      string
 	Consent        *BiasConsent // nil unless the page asks the user to accept a bias
 }
 
@@ -65,7 +66,7 @@ func (f FlagImpactView) HasOppositePairs() bool {
 
 // DescribeImpact formats the impact of a change on all affected flags.
 func DescribeImpact(v *web.Visit, impact experiment.Impact) *ImpactView {
-	view := &ImpactView{Unguarded: impact.Unguarded, Canceled: impact.Canceled, ApprovalDomain: impact.ApprovalDomain}
+	view := &ImpactView{Unguarded: impact.Unguarded, Canceled: impact.Canceled, ApprovalDomain: impact.ApprovalDomain, Guardrail: impact.Guardrail}
 	for _, f := range impact.Flags {
 		view.Flags = append(view.Flags, DescribeFlagImpact(v, f))
 	}

@@ -104,4 +104,4 @@ func (out *Result) Health() display.Label {
 }
 
 // AutomaticAuthor is the author of the versions that xpd creates, for example after a guardrail violation.
-const AutomaticAuthor = "xpd"
+const AutomaticAuthor = experiment.AutomaticAuthor

@@ -52,6 +52,9 @@ func PrintChanges(w io.Writer, changes []experiment.Change) {
 // PrintImpact prints one line for each pair of an old and a new value of a flag, each flag that loses its guard, and each
 // canceled review.
 func PrintImpact(w io.Writer, indent string, i experiment.Impact) {
+	if i.Guardrail != "" {
+		fmt.Fprintf(w, "%swarning: %s\n", indent, output.OneLine(i.Guardrail))
+	}
 	for _, flag := range i.Unguarded {
 		fmt.Fprintf(w, "%simpact: later changes of %s no longer need approval\n", indent, flag)
 	}

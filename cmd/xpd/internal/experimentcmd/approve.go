@@ -46,6 +46,9 @@ func (c *approveCmd) Run(ctx context.Context, s command.Streams) error {
 	if r.Value != "" {
 		fmt.Fprintf(s.Out, "experiment %s sets the parameter %s, for which the domain %s requires approval\n", c.Key, r.Value, r.Domain)
 	}
+	if r.Guardrail != "" {
+		fmt.Fprintln(s.Out, "warning:", output.OneLine(r.Guardrail))
+	}
 	if r.Rejected {
 		printRejections(s.Out, c.Key, r)
 		return nil
