@@ -33,6 +33,7 @@ func templateFuncs(files web.StaticAssets) template.FuncMap {
 		"counts":   words.Count[int],
 		"counted":  words.CountNoun[int],
 		"brief":    display.TruncateText,
+		"author":   experiment.AuthorName,
 		"join":     strings.Join,
 		"add":      func(a, b int) int { return a + b },
 		"plot": func(a charts.Axis, i *charts.Interval) charts.IntervalPlot {

@@ -36,7 +36,7 @@ func (p KillSwitchPeriod) Describe(format func(time.Time) string) string {
 		text = p.Subject() + " was " + action + " from " + format(p.From) + " to " + format(p.To)
 	}
 	if p.Author != "" {
-		text += ", by " + p.Author
+		text += ", by " + AuthorName(p.Author)
 	}
 	if p.Reason != "" {
 		text += ": " + p.Reason

@@ -1,6 +1,9 @@
 package experiment
 
-import "context"
+import (
+	"context"
+	"strings"
+)
 
 // Note holds the audit data and the options of a request that changes a definition.
 type Note struct {
@@ -36,4 +39,12 @@ func (n Note) CheckVersion(current int64) error {
 		return ErrConflict
 	}
 	return nil
+}
+
+// AuthorName returns the author of a version for display, without the roles that are recorded after the name.
+func AuthorName(author string) string {
+	if i := strings.LastIndex(author, " ("); i > 0 && strings.HasSuffix(author, ")") {
+		return author[:i]
+	}
+	return author
 }

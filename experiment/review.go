@@ -55,10 +55,7 @@ func NewReview(domain string, versions []Version, agreements []Agreement) Review
 	if domain == "" || current.State == StateArchived {
 		return r
 	}
-	r.Author = current.Author
-	if i := strings.LastIndex(r.Author, " ("); i > 0 { // Strip the author's roles.
-		r.Author = r.Author[:i]
-	}
+	r.Author = AuthorName(current.Author)
 	if current.Run == nil {
 		r.Waits = !isApproved(agreements, current.Version)
 	} else {

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/words"
 	"github.com/xpd-platform/xpd/report/internal/analysis"
 )
 
@@ -41,7 +42,7 @@ func targetEdits(ctx context.Context, past Past, e experiment.Experiment) ([]Edi
 	}
 	for field, count := range repeats {
 		e := &out[firstIndex[field]]
-		e.Why = fmt.Sprintf("later changes to the same field: %d; %s", count, e.Why)
+		e.Why = fmt.Sprintf("%s (%s of the same kind followed)", e.Why, words.CountNoun(count, "edit"))
 	}
 	return out, nil
 }

@@ -81,10 +81,11 @@ func TestReport_edits(t *testing.T) {
 		if e.Author != "bob" {
 			t.Errorf("edit %+v, want bob's", e)
 		}
-		fields = append(fields, e.Field+" "+strings.Split(e.Why, ";")[0])
+		fields = append(fields, e.Field+" "+e.Why)
 	}
 	if len(fields) != 3 || !strings.HasPrefix(fields[0], "segments.staff.rule enrolled units stay enrolled") ||
-		fields[1] != "segments.staff.units later changes to the same field: 2" || !strings.HasPrefix(fields[2], "domains.everyone.holdout ") {
+		!strings.HasPrefix(fields[1], "segments.staff.units ") || !strings.HasSuffix(fields[1], " (2 edits of the same kind followed)") ||
+		!strings.HasPrefix(fields[2], "domains.everyone.holdout ") {
 		t.Errorf("edits of segments and domains = %q", fields)
 	}
 }

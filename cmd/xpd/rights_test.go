@@ -100,7 +100,7 @@ experiments:
 	mine, others := write("mine.yaml", file), write("others.yaml", strings.Replace(file, "Team A", "Team B", 1))
 	says("olga", "apply --yes -f "+domain, `(?s)failed.*experimenter`)
 	says("eva", "apply --yes -f "+domain, "everyone")
-	says("olga", "apply --yes -f "+others, `(?s)failed.*only experiments with the owner "Team A"`)
+	says("olga", "apply --yes -f "+others, `(?s)failed.*only experiments and flags with the owner "Team A"`)
 	says("olga", "apply --yes -f "+mine, `(?s)failed.*xpd experiment approve price 1`)
 	says("eva", "experiment agree price", "nobody has approved version 1")
 	says("eva", "experiment reject price 1", "failed.*--comment")

@@ -96,8 +96,8 @@ func IsOwnerRestricted(ctx context.Context) bool {
 	return Has(p.Roles, RoleOwner) && !Has(p.Roles, RoleExperimenter)
 }
 
-// CheckOwner returns an error if the caller is restricted to specific owners and owner is not among them. key is the key of the
-// experiment that belongs to owner, for the error message.
+// CheckOwner returns an error if the caller is restricted to specific owners and owner is not among them. key names the
+// experiment or the flag that belongs to owner, for the error message.
 func CheckOwner(ctx context.Context, key, owner string) error {
 	p, _ := PrincipalOf(ctx)
 	if !IsOwnerRestricted(ctx) || Owns(p.Roles, owner) {
@@ -107,7 +107,7 @@ func CheckOwner(ctx context.Context, key, owner string) error {
 	if owner != "" {
 		ownerPhrase = fmt.Sprintf("the owner %q", owner)
 	}
-	return Denied(`%s may change only experiments with the owner "%s", but %s has %s: ask a user with the role experimenter`,
+	return Denied(`%s may change only experiments and flags with the owner "%s", but %s has %s: ask a user with the role experimenter`,
 		p.Name, strings.Join(Owners(p.Roles), `" or "`), key, ownerPhrase)
 }
 

@@ -241,7 +241,7 @@ func (r Report) earlierNotes(m Metric) (notes []string) {
 
 // withArticle puts "a" or "an" before the name of an event.
 func withArticle(name string) string {
-	lower := strings.ToLower(name)
+	lower := strings.TrimPrefix(strings.ToLower(name), "“")
 	soundsLikeYou := strings.HasPrefix(lower, "us") || strings.HasPrefix(lower, "uni") || strings.HasPrefix(lower, "ur")
 	if strings.IndexAny(lower, "aeiou") == 0 && !soundsLikeYou {
 		return "an " + name

@@ -3,6 +3,8 @@ package content
 import (
 	"fmt"
 	"strings"
+
+	"github.com/xpd-platform/xpd/experiment"
 	"time"
 
 	"github.com/xpd-platform/xpd/internal/words"
@@ -33,7 +35,7 @@ func (e Edit) Warning() string {
 	}
 	by := ""
 	if e.Author != "" {
-		by = " by " + e.Author
+		by = " by " + experiment.AuthorName(e.Author)
 	}
 	return fmt.Sprintf("possible bias: %s was changed at %s%s; %s", e.Field, e.At.UTC().Format(minuteLayout), by, e.Why)
 }

@@ -55,5 +55,5 @@ func checkFormAccess(v *Visit) error {
 	if err != nil || v.MayChange(e.Owner) {
 		return err
 	}
-	return &client.Problem{Status: http.StatusForbidden, Detail: "you can edit only experiments owned by " + strings.Join(v.Owners(), " and ")}
+	return &client.Problem{Status: http.StatusForbidden, Detail: "you can edit only experiments and flags owned by " + strings.Join(v.Owners(), " and ")}
 }

@@ -204,8 +204,12 @@ func (c *comparison) describeAudience(met, exceptions []condition) string {
 	for _, cond := range exceptions {
 		text, changed := c.describeCondition(cond)
 		isImplied := slices.ContainsFunc(met, func(o condition) bool { return o.variable == cond.variable })
-		if changed && text != "" && !isImplied && len(excluded) < maxExceptions && !slices.Contains(excluded, text) {
-			excluded = append(excluded, text)
+		switch opposite := negateCondition(text); {
+		case !changed || text == "" || isImplied:
+		case opposite != "":
+			included = appendNew(included, opposite)
+		case len(excluded) < maxExceptions:
+			excluded = appendNew(excluded, text)
 		}
 	}
 	audience := "all units"
@@ -216,6 +220,17 @@ func (c *comparison) describeAudience(met, exceptions []condition) string {
 		audience += ", except units that " + strings.Join(excluded, " or ")
 	}
 	return audience
+}
+
+// negateCondition returns the opposite of a condition's text if the text is negative, and otherwise "". As an exception, such a
+// text would be a double negative.
+func negateCondition(text string) string {
+	for _, p := range [][2]string{{"are outside ", "are in "}, {"are not yet ", "are "}, {"have no ", "have an "}} {
+		if rest, ok := strings.CutPrefix(text, p[0]); ok {
+			return p[1] + rest
+		}
+	}
+	return ""
 }
 
 // describeCondition returns the text of cond, and whether only one version of the flag has its variable. If the other version has

@@ -156,3 +156,16 @@ func TestAssess_hidesNoPairOfValues(t *testing.T) {
 		t.Errorf("%d moves are listed and %d are omitted; pairs (-want +got):\n%s", len(f.Moves), f.Omitted, diff)
 	}
 }
+
+func TestAssess_describesAHoldoutWithoutADoubleNegative(t *testing.T) {
+	t.Parallel()
+	rule := newRule("", "a", 100)
+	rule.Domain = experiment.EveryoneDomain
+	before, after := newDefinitions(rule), newDefinitions(rule)
+	after.Domains[0].Holdout, after.Domains[0].Withhold = 500, true
+	got := impact.Assess(impact.Change{Subject: impact.Subject{Kind: impact.KindDomain, Key: rule.Domain}, Before: before, After: after, Now: flagtest.Now})
+	want := []string{`from "a" (rule 1) to "off" (the default) for units that are in the holdout of everyone`}
+	if diff := cmp.Diff(want, describeAssessment(got)); diff != "" {
+		t.Errorf("(-want +got):\n%s", diff)
+	}
+}

@@ -197,7 +197,7 @@ func PrintVersions[T any](
 		v := convert(entry)
 		line := fmt.Sprintf("version %d, %s", v.Version, v.At.Local().Format("2006-01-02 15:04"))
 		if v.Author != "" {
-			line += ", by " + v.Author
+			line += ", by " + experiment.AuthorName(v.Author)
 		}
 		if v.Reason != "" {
 			line += ": " + v.Reason
