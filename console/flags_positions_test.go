@@ -53,3 +53,16 @@ func TestFlagPage_outdatedPageSwitchesOffButNotOn(t *testing.T) {
 	}
 	checkSaved(t, s.submitForm(chatPage, url.Values{"do": {"switch-on"}, "version": {"3"}}))
 }
+
+func TestFlagPage_editsAndKeepsSafeValues(t *testing.T) {
+	t.Parallel()
+	s := newShop(t)
+	s.putChat(t)
+	checkShows(t, s.resubmitForm(chatPage, s.get(chatPage), url.Values{"safe_values": {"off"}}), "Must be true or false")
+	for _, input := range []url.Values{{"safe_values": {"false\r\n"}}, {"description": {"Live chat"}}} {
+		checkSaved(t, s.resubmitForm(chatPage, s.resubmitForm(chatPage, s.get(chatPage), input), press("save")))
+		if got := s.getChat(t).SafeValues; len(got) != 1 || got[0] != experiment.BoolValue(false) {
+			t.Errorf("after %v, the safe values are %v", input, got)
+		}
+	}
+}

@@ -9,8 +9,9 @@ import (
 
 // Limits of feature flags.
 const (
-	MaxFlags     = 2000
-	maxFlagRules = 50 // per flag, for the rules with a value and separately for the positions of experiments
+	MaxFlags      = 2000
+	maxSafeValues = 10 // per flag
+	maxFlagRules  = 50 // per flag, for the rules with a value and separately for the positions of experiments
 )
 
 // FlagType is the type of a feature flag's values.
@@ -35,6 +36,9 @@ type FlagDefinition struct {
 	UnitType    string     `json:"unit_type,omitempty"`                       // The type of the units that rollouts divide. If absent, the type is user.
 	Default     Value      `json:"default"`                                   // The value if no rule matches, and while the flag is switched off.
 	Rules       []FlagRule `json:"rules,omitempty" jsonschema:"maxItems=100"` // The first matching rule gives the value. At most 50 rules have a value.
+
+	// The values to which any change may move units without approval, once an approved change has declared them.
+	SafeValues []Value `json:"safe_values,omitempty" jsonschema:"maxItems=10"`
 }
 
 // FlagRule gives a value to a percentage of the units that meet its conditions. All other units continue with the next rule.
@@ -56,6 +60,8 @@ type FeatureFlag struct {
 
 	SwitchedOff bool  `json:"switched_off,omitempty"` // The kill switch is active.
 	Version     int64 `json:"version" jsonschema:"optional"`
+
+	ApprovedSafeValues []Value `json:"approved_safe_values,omitempty"` // The safe values that an approver has confirmed. Read-only.
 }
 
 // IsFlagKey reports whether key is valid for a feature flag. A leading dot is invalid, because . and .. cannot be part of a URL.
@@ -86,8 +92,13 @@ func (d FlagDefinition) Validate() error {
 		return invalid("unit_type", "%s", checkKey(d.UnitType))
 	case max(valued, len(d.Rules)-valued) > maxFlagRules:
 		return invalid("rules", "must have at most %d rules with a value, and at most %[1]d positions of experiments", maxFlagRules)
+	case len(d.SafeValues) > maxSafeValues:
+		return invalid("safe_values", "must have at most %d values", maxSafeValues)
 	}
 	err := cmp.Or(Definition{Tags: d.Tags}.validateTags(), d.checkValue("default", d.Default))
+	for _, v := range d.SafeValues {
+		err = cmp.Or(err, d.checkValue("safe_values", v))
+	}
 	for i, r := range d.Rules {
 		err = cmp.Or(err, d.validateRule(fmt.Sprintf("rules[%d].", i), r))
 	}
@@ -154,6 +165,7 @@ func FlagChanges(old, next FeatureFlag) []Change {
 	compare("type", nilIfEmpty(string(old.Type)), string(next.Type), EffectUnits)
 	compare("unit_type", nilIfEmpty(old.UnitType), next.UnitType, EffectUnits)
 	compare("default", old.Default.describeInChange(), next.Default.describeInChange(), EffectUnits)
+	compare("safe_values", joinLiterals(old.SafeValues), joinLiterals(next.SafeValues), EffectNothing)
 	compare("switched_off", old.SwitchedOff, next.SwitchedOff, EffectUnits)
 	describe := func(rules []FlagRule, i int) any {
 		if i >= len(rules) {
@@ -165,6 +177,22 @@ func FlagChanges(old, next FeatureFlag) []Change {
 		compare(fmt.Sprintf("rule %d", i+1), describe(old.Rules, i), describe(next.Rules, i), EffectUnits)
 	}
 	return changes
+}
+
+func joinLiterals(values []Value) any {
+	return nilIfEmpty(strings.Join(mapSlice(values, Value.Literal), ", "))
+}
+
+// ListConfirmations returns a change that names the safe values which approving next would confirm, although next does not add them.
+// The flag f has such values if they were declared before the flag needed approval.
+func (f FeatureFlag) ListConfirmations(next FlagDefinition) []Change {
+	isUnconfirmed := func(v Value) bool {
+		return slices.Contains(f.SafeValues, v) && !slices.Contains(f.ApprovedSafeValues, v)
+	}
+	if f.Version == 0 || !slices.ContainsFunc(next.SafeValues, isUnconfirmed) {
+		return nil
+	}
+	return []Change{{Field: "approved_safe_values", From: joinLiterals(f.ApprovedSafeValues), To: joinLiterals(next.SafeValues), Effect: EffectNothing}}
 }
 
 func nilIfEmpty(text string) any {

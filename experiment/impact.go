@@ -47,7 +47,7 @@ type FlagImpact struct {
 	Moves    []ValueMove `json:"moves,omitempty"`   // The groups of units. Each pair has at least one move.
 	Omitted  int         `json:"omitted,omitempty"` // The number of further moves that are not listed.
 
-	// Units move only to the default value, or from a treatment to the control of its experiment.
+	// The change needs no approval, because it only ends a rollout or a treatment, or moves units to a safe value or a control's value.
 	Rollback       bool     `json:"rollback,omitempty"`
 	ApprovalDomain string   `json:"approval_domain,omitempty"` // The domain that guards the flag, if any.
 	Biases         []string `json:"biases,omitempty"`          // The experiments whose enrolled units a rule excludes or readmits.

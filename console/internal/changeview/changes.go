@@ -170,10 +170,14 @@ func effectOf(e experiment.Effect) display.Label {
 	return display.Label{Class: "", Sign: "", Text: string(e)}
 }
 
-// WithoutEffects removes the labels about enrolled units, with their explanations.
+// WithoutEffects removes the labels about enrolled units, with their explanations. A change of safe values gets an explanation for
+// its approver instead.
 func WithoutEffects(changes []Change) []Change {
 	for i := range changes {
 		changes[i].Effect, changes[i].Why = display.Label{}, ""
+		if strings.HasSuffix(changes[i].Field, "safe values") {
+			changes[i].Why = "Changes that move users only to approved safe values need no approval."
+		}
 	}
 	return changes
 }

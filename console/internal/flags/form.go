@@ -16,6 +16,7 @@ import (
 type flagForm struct {
 	Key, Description, Owner, Type, UnitType, Default string
 	Tags                                             string // separated by commas
+	SafeValues                                       string // one value on each line
 
 	Leading []string // the experiments that precede rule 1, because no rule positions them
 	Rules   []flagRuleForm
@@ -33,7 +34,7 @@ type rolloutStepForm struct{ At, Percent string }
 // newFlagForm returns the form for d. Each rule has its current percentage, and only the steps that are still to come.
 func newFlagForm(d experiment.FlagDefinition, now time.Time, zone *time.Location) flagForm {
 	f := flagForm{Key: d.Key, Description: d.Description, Owner: d.Owner, Type: string(d.Type), UnitType: d.UnitType, Default: forms.FormatFlagInput(d.Default)}
-	f.Tags = strings.Join(d.Tags, ", ")
+	f.Tags, f.SafeValues = strings.Join(d.Tags, ", "), formatSafeValues(d.SafeValues)
 	for _, r := range d.Normalize().Rules {
 		if r.IsExperiment() {
 			f.Rules = append(f.Rules, flagRuleForm{Experiment: r.Experiment, IsPosition: true})
@@ -82,7 +83,7 @@ func (f *flagForm) readPosted(v *web.Visit, isNew bool) {
 		readValue = v.Request.PostFormValue
 	}
 	f.Description, f.Owner, f.Default, f.Rules = v.Posted("description"), v.Posted("owner"), readValue("default"), nil
-	f.Tags = v.Posted("tags")
+	f.Tags, f.SafeValues = v.Posted("tags"), v.Posted("safe_values")
 	for i := 0; v.Request.PostForm.Has(ruleInput(i, "value")) || v.Request.PostForm.Has(ruleInput(i, "experiment")); i++ {
 		row := flagRuleForm{
 			When: v.Posted(ruleInput(i, "when")), Value: readValue(ruleInput(i, "value")), Percent: v.Posted(ruleInput(i, "percent")),
@@ -129,6 +130,7 @@ func (f *flagForm) parse(p forms.Problems, stored experiment.FlagDefinition, zon
 		Key: f.Key, Description: forms.KeepIfUnchanged(f.Description, stored.Description), Owner: f.Owner, Type: experiment.FlagType(f.Type), UnitType: f.UnitType,
 	}
 	d.Tags, d.Default = forms.ParseTags(f.Tags), p.ParseFlagValue(d.Type, "default", f.Default)
+	d.SafeValues = f.parseSafeValues(p, stored.SafeValues)
 	for i, row := range f.Rules {
 		if row.IsPosition {
 			d.Rules = append(d.Rules, experiment.FlagRule{Experiment: row.Experiment})
@@ -148,8 +150,31 @@ func (f *flagForm) parse(p forms.Problems, stored experiment.FlagDefinition, zon
 	return d
 }
 
+func formatSafeValues(values []experiment.Value) string {
+	lines := make([]string, len(values))
+	for i, v := range values {
+		if lines[i] = forms.FormatFlagInput(v); v.IsJSON() {
+			lines[i] = v.Literal()
+		}
+	}
+	return strings.Join(lines, "\n")
+}
+
+// parseSafeValues keeps the stored values if their text is unchanged, because a line cannot hold every string.
+func (f *flagForm) parseSafeValues(p forms.Problems, stored []experiment.Value) (values []experiment.Value) {
+	if slices.Equal(strings.Fields(f.SafeValues), strings.Fields(formatSafeValues(stored))) {
+		return stored
+	}
+	for line := range strings.Lines(f.SafeValues) {
+		if line = strings.TrimSpace(line); line != "" {
+			values = append(values, p.ParseFlagValue(experiment.FlagType(f.Type), "safe_values", line))
+		}
+	}
+	return values
+}
+
 func (f *flagForm) listInputNames() []string {
-	names := []string{"key", "type", "unit_type", "description", "owner", "tags", "default", "reason"}
+	names := []string{"key", "type", "unit_type", "description", "owner", "tags", "default", "safe_values", "reason"}
 	for i, r := range f.Rules {
 		names = append(names, ruleInput(i, "when"), ruleInput(i, "value"), ruleInput(i, "percent"))
 		for j := range r.Schedule {

@@ -80,6 +80,7 @@ func (s *side) listRuleBranches(f *experiment.FeatureFlag, i int, v view, later 
 		return nil
 	}
 	b.value, b.source, b.when, b.experiment, b.excludes = r.Value, "rule "+strconv.Itoa(i+1), r.When, r.Experiment, true
+	b.isExclusion, b.isNewRule = s.isExclusion(f, r), s.isNewRule(f, r)
 	return []branch{b}
 }
 
@@ -106,6 +107,7 @@ func (s *side) newHold(f *experiment.FeatureFlag, e *experiment.Experiment, late
 		held := e.HoldValue(f.FlagDefinition, b.value)
 		if b.replaced = held != b.value; b.replaced {
 			b.value, b.source, h.changes = held, "the control of "+e.Key, true
+			b.isExclusion, b.isNewRule = false, false
 		}
 		b.experiment, b.held, b.enrolled, b.excludes, b.when, b.control = e.Key, true, false, false, "", experiment.Value{}
 		h.uniform = h.uniform && b.value == h.later[0].value
@@ -130,6 +132,7 @@ func (h *hold) listBranches(units branch, shadows bool) (branches []branch) {
 	for i := range branches {
 		b := &branches[i]
 		b.conditions, b.percent, b.excludes = slices.Concat(units.conditions, b.conditions), units.percent, units.excludes
+		b.isExclusion = b.isExclusion || units.excludes && h.side.change.Kind != KindExperiment // by a rule of another flag
 		switch {
 		case units.salt == "":
 		case b.salt == "":

@@ -39,6 +39,9 @@ type branch struct {
 	replaced   bool             // the control's value replaces the value of a later branch
 	held       bool             // that experiment withholds its treatments from the units
 	control    experiment.Value // the value of that experiment's control, if the experiment serves the value
+
+	isExclusion bool // the value may keep the units from a feature; see side.isExclusion
+	isNewRule   bool // a rule that the change adds gives the value
 }
 
 // matchesSameUnits reports whether b and o have the same conditions and the same rollout.

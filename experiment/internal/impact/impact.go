@@ -70,16 +70,18 @@ type Assessment struct {
 
 // Assess returns the impact of c.
 //
-// A change to what a guarded flag serves needs approval, unless the change is a rollback. So does the removal of a flag's guard, which
-// would free all later changes. A change also counts if a kill switch or a pause hides it, because the approver of their end does not
-// see the hidden edits. These changes need neither approval nor the right of a flag's owner:
+// A change to what a guarded flag serves needs approval, unless the change is a rollback. So do the removal of a flag's guard and
+// a new safe value, which would free later changes. A change also counts if a kill switch or a pause hides it, because the approver
+// of their end does not see the hidden edits. These changes need neither approval nor the right of a flag's owner:
 //   - activating a kill switch, pausing or reverting an experiment, and withdrawing a treatment;
 //   - the release of an ended experiment's units to the other experiments of its layer, which enroll those units as approved.
 func Assess(c Change) Assessment {
 	out := Assessment{Impact: experiment.Impact{Flags: []experiment.FlagImpact{}}}
 	before, after := newSides(&c)
+	if before.isUrgent = isUrgentChange(before, after); c.Kind == KindFlag {
+		after.replacedFlag = before.flags[c.Key]
+	}
 	oldGuards, newGuards := c.Before.FlagApprovalDomains(), c.After.FlagApprovalDomains()
-	isUrgent := isUrgentChange(before, after)
 	// Only an admin can end a domain's requirement, and needs no approver for that.
 	endsRequirement := c.Kind == KindDomain && experiment.SecondPersonFor(c.Key, c.After.Domains) == ""
 	keys := slices.Concat(slices.Collect(maps.Keys(before.flags)), slices.Collect(maps.Keys(after.flags)))
@@ -100,10 +102,10 @@ func Assess(c Change) Assessment {
 		if out.Flags = append(out.Flags, f); len(moves) == 0 {
 			continue
 		}
-		if out.Notable = append(out.Notable, f); isUrgent {
+		if out.Notable = append(out.Notable, f); before.isUrgent {
 			continue
 		}
-		isRollback := rollsBack(before.flags[key], moves)
+		isRollback := before.rollsBack(key, moves...)
 		if !isRollback {
 			out.ApprovalDomain = cmp.Or(out.ApprovalDomain, guard)
 		}
@@ -113,7 +115,10 @@ func Assess(c Change) Assessment {
 			out.Restricted = append(out.Restricted, f)
 		}
 	}
-	if !isUrgent {
+	if declaresSafeValue(before, after) {
+		out.ApprovalDomain = cmp.Or(out.ApprovalDomain, oldGuards[c.Key], newGuards[c.Key])
+	}
+	if !before.isUrgent {
 		out.Canceled = findCanceled(before, after, shown)
 	}
 	return out
@@ -156,7 +161,7 @@ func editsDefinition(before *side) bool {
 func summarizeMoves(before, after *side, key string, moves []move) experiment.FlagImpact {
 	c, flag := before.change, cmp.Or(before.flags[key], after.flags[key])
 	f := listMoves(moves, c.Tester)
-	f.Flag, f.Owner, f.UnitType, f.Rollback = key, flag.Owner, flag.UnitType, rollsBack(before.flags[key], moves)
+	f.Flag, f.Owner, f.UnitType, f.Rollback = key, flag.Owner, flag.UnitType, before.rollsBack(key, moves...)
 	for _, m := range moves {
 		for _, pair := range [][2]*branch{{m.from, m.to}, {m.to, m.from}} {
 			if e := pair[0].experiment; pair[0].enrolled && pair[1].excludes && c.Kind != KindExperiment && !togglesFlagSwitch(before, after) {
@@ -167,7 +172,7 @@ func summarizeMoves(before, after *side, key string, moves []move) experiment.Fl
 			f.Overridden = appendNew(f.Overridden, m.FromSource+" ("+m.From.Abbreviate()+" when "+m.from.when+")")
 		}
 		isReleased := c.Kind == KindExperiment && c.Tester == nil && m.from.experiment == c.Key && m.to.experiment == "" && !m.Dormant
-		if isReleased && !rollsBack(before.flags[key], []move{m}) {
+		if isReleased && !before.rollsBack(key, m) {
 			f.Reached = appendNew(f.Reached, m.To.Abbreviate()+" from "+m.ToSource)
 		}
 	}
@@ -209,14 +214,6 @@ func listBiasingSteps(after *side, key string) (steps []string) {
 		steps = append(steps, step.Describe())
 	}
 	return steps
-}
-
-// rollsBack reports whether units move only to the default value of old, or from a treatment to its control.
-func rollsBack(old *experiment.FeatureFlag, moves []move) bool {
-	return old != nil && all(moves, func(m move) bool {
-		isOwnHold := m.to.held && !m.from.held && m.to.experiment == m.from.experiment
-		return m.To == old.Default || m.To == m.from.control && m.To != experiment.Value{} || isOwnHold && m.to.replaced
-	})
 }
 
 // togglesFlagSwitch reports whether the change activates or releases the kill switch of a flag.

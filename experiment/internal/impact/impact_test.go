@@ -169,3 +169,56 @@ func TestAssess_describesAHoldoutWithoutADoubleNegative(t *testing.T) {
 		t.Errorf("(-want +got):\n%s", diff)
 	}
 }
+
+func TestAssess_exclusionsAndNewRules(t *testing.T) {
+	t.Parallel()
+	type rules = []experiment.FlagRule
+	const us, de = `country == "US"`, `country == "DE"`
+	on, off, a, b := experiment.BoolValue(true), experiment.BoolValue(false), experiment.StringValue("a"), experiment.StringValue("b")
+	give := func(v experiment.Value, when string, percent float64) experiment.FlagRule {
+		return experiment.FlagRule{When: when, Value: v, Rollout: experiment.Rollout{Percent: &percent}}
+	}
+	position := experiment.FlagRule{Experiment: "test"}
+	for name, c := range map[string]struct {
+		byDefault, safe, control experiment.Value
+		before, after            rules
+		waits                    bool
+	}{
+		"a removed exclusion":           {byDefault: on, before: rules{give(off, us, 100)}, waits: true},
+		"a lowered exclusion":           {byDefault: on, before: rules{give(off, us, 100)}, after: rules{give(off, us, 99)}, waits: true},
+		"a removed partial exclusion":   {byDefault: on, before: rules{give(off, "", 50)}, waits: true},
+		"an overridden exclusion":       {byDefault: on, control: on, before: rules{give(off, us, 100)}, after: rules{give(on, de, 100), give(off, us, 100)}, waits: true},
+		"an exclusion with a string":    {byDefault: a, before: rules{give(b, us, 100)}, waits: true},
+		"the end of a safe rule":        {byDefault: a, safe: b, before: rules{give(b, "", 50)}, waits: true},
+		"an exclusion of an experiment": {byDefault: on, control: off, before: rules{give(off, us, 100), position}, after: rules{position}, waits: true},
+		"a removed release":             {byDefault: off, before: rules{give(on, us, 100)}},
+		"a release that is turned off":  {byDefault: off, before: rules{give(on, us, 100)}, after: rules{give(off, us, 100)}},
+		"a removed partial rollout":     {byDefault: a, before: rules{give(b, us, 50)}},
+		"a return to a safe default":    {byDefault: a, safe: a, before: rules{give(b, us, 100)}},
+		"a new rule":                    {byDefault: on, after: rules{give(off, us, 100)}, waits: true},
+		"a new rule with the default":   {byDefault: off, before: rules{give(on, "", 100)}, after: rules{give(off, us, 100), give(on, "", 100)}, waits: true},
+		"a new rule with a safe value":  {byDefault: on, safe: off, after: rules{give(off, us, 100)}},
+		"a new rule with the control":   {byDefault: on, control: off, before: rules{position}, after: rules{give(off, us, 100), position}},
+		"a new rule with the treatment": {byDefault: on, control: off, before: rules{position}, after: rules{give(on, us, 100), position}, waits: true},
+	} {
+		define := func(rules rules) experiment.Definitions {
+			d := newDefinitions(rules...)
+			if d.Flags[0].Default = c.byDefault; c.safe != (experiment.Value{}) {
+				d.Flags[0].SafeValues, d.Flags[0].ApprovedSafeValues = []experiment.Value{c.safe}, []experiment.Value{c.safe}
+			}
+			if c.control != (experiment.Value{}) {
+				d.Experiments = []experiment.Experiment{{State: experiment.StateRunning, Run: &experiment.Run{ID: 1}, Definition: experiment.Definition{
+					Key: "test", Slots: []experiment.SlotRange{{To: 5000}}, Treatments: []experiment.Treatment{
+						{Key: "control", Control: true, Weight: 1, Values: map[string]experiment.Value{"f": c.control}},
+						{Key: "x", Weight: 1, Values: map[string]experiment.Value{"f": experiment.BoolValue(c.control == off)}},
+					},
+				}}}
+			}
+			return d
+		}
+		got := impact.Assess(impact.Change{Subject: impact.Subject{Kind: impact.KindFlag, Key: "f"}, Before: define(c.before), After: define(c.after), Now: flagtest.Now})
+		if len(got.Flags) != 1 || (got.ApprovalDomain != "") != c.waits {
+			t.Errorf("%s: %q, want approval: %t", name, describeAssessment(got), c.waits)
+		}
+	}
+}

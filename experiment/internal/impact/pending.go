@@ -55,7 +55,7 @@ func (p Pending) findUnreviewedFlag(s *side, shown map[string][]move) string {
 	for _, key := range p.listFlags(before) {
 		isUnreviewed := func(m move) bool {
 			isShown := func(o move) bool { return o.To == m.To && o.to.matchesSameUnits(m.to) && o.Percent >= m.Percent }
-			return !rollsBack(before.flags[key], []move{m}) && !slices.ContainsFunc(shown[key], isShown)
+			return !before.rollsBack(key, m) && !slices.ContainsFunc(shown[key], isShown)
 		}
 		v := view{resumed: true}
 		if after.flags[key] != nil && slices.ContainsFunc(findMoves(before.listBranches(key, v), after.listBranches(key, v), c.Now), isUnreviewed) {

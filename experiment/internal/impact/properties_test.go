@@ -47,14 +47,18 @@ func (w *world) observe(t *testing.T, before, after experiment.Definitions, a ac
 }
 
 // isRollback reports whether the user moves to the default value, or to the control's value of the experiment that gave the old value.
-func (o observation) isRollback(d experiment.Definitions) bool {
+// An edit of a flag may also give the control's value of any other live experiment.
+func (o observation) isRollback(d experiment.Definitions, a action) bool {
 	f, _ := d.FindFlag(o.flag)
 	old := o.before.Flags[slices.IndexFunc(o.before.Flags, func(d experiment.FlagDecision) bool { return d.Flag == o.flag })]
 	if old.Source == experiment.SourceRule {
 		old.Experiment = f.Rules[old.Rule-1].Experiment
 	}
+	if old.Source == experiment.SourceRule && old.Experiment == "" && o.from == experiment.BoolValue(false) { // The user leaves an exclusion.
+		return false
+	}
 	return o.to == f.Default || slices.ContainsFunc(d.Experiments, func(e experiment.Experiment) bool {
-		return e.Key == old.Experiment && e.Treatments[0].Values[o.flag] == o.to
+		return (e.Key == old.Experiment || a.Kind == impact.KindFlag && e.State.Live()) && e.Treatments[0].Values[o.flag] == o.to
 	})
 }
 
@@ -152,7 +156,7 @@ func (w *world) checkAssessment(t *testing.T, a action, got impact.Assessment, c
 		case a.isUrgent:
 		case o.involvesLayerClaim():
 			counts["layer claim"]++
-		case o.isRollback(d):
+		case o.isRollback(d, a):
 			counts["rollback"]++
 			require(isRestricted || a.Kind == impact.KindExperiment, "an owned flag changes without the owner's right", o)
 		default:
@@ -172,7 +176,7 @@ func (w *world) checkAssessment(t *testing.T, a action, got impact.Assessment, c
 			require(slices.ContainsFunc(f.Pairs, func(p experiment.ValuePair) bool {
 				return p.From == o.from && p.To == o.to && !p.Dormant && !p.At.After(now)
 			}), "the preview misses a pair of values", o)
-			require(!f.Rollback || o.isRollback(w.d) || a.isUrgent, "the preview wrongly shows a rollback", o)
+			require(!f.Rollback || o.isRollback(w.d, a) || a.isUrgent, "the preview wrongly shows a rollback", o)
 			requireRights(o, w.d)
 			if key := w.findExcluded(o); key != "" && a.Kind != impact.KindExperiment && a.name != "switch" {
 				counts["bias"]++
@@ -238,11 +242,11 @@ func TestAssess_guardEndsOnlyWithApproval(t *testing.T) {
 	}
 }
 
-// Lowering a percentage never waits if the later rules give only the default value, and no experiment depends on the rule.
+// Ending a rollout never waits if the later rules give only the default value, and no experiment depends on the rule.
 func TestAssess_pureRollbacksNeedNoApproval(t *testing.T) {
 	t.Parallel()
 	checked := 0
-	for seed := range uint64(seeds) {
+	for seed := range uint64(2 * seeds) {
 		w := newWorld(seed)
 		after := flagtest.Clone(w.d)
 		f := &after.Flags[w.rng.IntN(len(after.Flags))]
@@ -253,6 +257,11 @@ func TestAssess_pureRollbacksNeedNoApproval(t *testing.T) {
 			return e.Treatments[0].Values[f.Key] != f.Default
 		})
 		if last < 0 || f.Rules[last].IsExperiment() || slices.ContainsFunc(w.d.Domains, setsFlag) || hasPrerequisites || holdsOtherValue {
+			continue
+		}
+		r := f.Rules[last]
+		isForWholeAudience := (r.When != "" || r.Domain != "") && r.PercentAt(flagtest.Now) == 100
+		if r.Value == experiment.BoolValue(false) || f.Type != experiment.FlagBoolean && isForWholeAudience { // an exclusion
 			continue
 		}
 		f.Rules[last].Rollout = experiment.Rollout{Percent: new(0.0)}

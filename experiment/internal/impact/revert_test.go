@@ -140,7 +140,7 @@ func TestAssess_approvalCoversOnlyTheApprovedAudience(t *testing.T) {
 				isTreated := func(d experiment.FlagDecision) bool {
 					return d.Flag == o.flag && d.Experiment == e.Key && d.Source == experiment.SourceExperiment
 				}
-				if !slices.ContainsFunc(o.after.Flags, isTreated) || o.isRollback(before) {
+				if !slices.ContainsFunc(o.after.Flags, isTreated) || o.isRollback(before, action{}) {
 					continue
 				}
 				if widened++; len(got.Canceled) == 0 {

@@ -32,6 +32,9 @@ type side struct {
 	soleClaims  map[string][]string // by layer, the experiments that hold their units on this side only
 	editsOnly   bool                // the change edits the definition of an experiment, and takes no step
 
+	replacedFlag *experiment.FeatureFlag // after the change of a flag, the flag's previous version
+	isUrgent     bool                    // before the change, the result of isUrgentChange
+
 	conditions map[string][]condition // by targeting rule
 	closures   map[string][]string    // by targeting rule, the result of findSegments
 	decisions  map[decisionKey]int

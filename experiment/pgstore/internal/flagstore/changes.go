@@ -29,6 +29,8 @@ type edit struct {
 	warnings []string
 	written  bool // the live definitions have changed
 
+	isApproved bool // the edit applies a proposal
+
 	gate     *tables.Gate
 	proposed experiment.FlagDefinition // becomes the proposal if the gate requires approval
 }
@@ -187,7 +189,7 @@ func (s *Store) SetKillSwitch(ctx context.Context, key string, off bool) (experi
 const discardWarning = "approval: this change discards the pending proposal by "
 
 func (e *edit) save(ctx context.Context, d experiment.FlagDefinition, switchedOff bool) error {
-	r := recorder{tx: e.tx, note: e.note, at: e.now, placed: e.listPlacedDrafts(d)}
+	r := recorder{tx: e.tx, note: e.note, at: e.now, placed: e.listPlacedDrafts(d), isApproved: e.isApproved}
 	if discardsProposal(e.current, d, r.placed) {
 		e.warnings = append(e.warnings, discardWarning+e.current.Proposal.Author)
 	}
@@ -201,7 +203,7 @@ WITH history AS (
 	VALUES ('flag', @key, @version, @definition::jsonb || jsonb_build_object('switched_off', @off::boolean), @at, @author, @reason)
 )
 INSERT INTO feature_flag (key, definition, switched_off, version, updated_at)
-VALUES (@key, @definition, @off, @version, @at)
+VALUES (@key, @definition::jsonb || @approved::jsonb, @off, @version, @at)
 ON CONFLICT (key) DO UPDATE
 SET definition = excluded.definition, switched_off = excluded.switched_off, version = excluded.version, updated_at = excluded.updated_at`
 
@@ -223,8 +225,15 @@ func (r recorder) save(ctx context.Context, f experiment.FeatureFlag) error {
 	if err != nil {
 		return err
 	}
+	var approved struct { // The history omits these values, so that restoring a version cannot approve them.
+		Values []experiment.Value `json:"approved_safe_values,omitempty"`
+	}
+	approved.Values = slices.DeleteFunc(slices.Clone(f.SafeValues), func(v experiment.Value) bool {
+		return !r.isApproved && !slices.Contains(r.old.ApprovedSafeValues, v)
+	})
 	_, err = r.tx.Exec(ctx, saveSQL, pgx.NamedArgs{
-		"key": f.Key, "version": version, "definition": f.FlagDefinition, "off": f.SwitchedOff, "at": r.at, "author": r.note.Author, "reason": r.note.Reason,
+		"key": f.Key, "version": version, "definition": f.FlagDefinition, "approved": approved, "off": f.SwitchedOff,
+		"at": r.at, "author": r.note.Author, "reason": r.note.Reason,
 	})
 	if err != nil {
 		return err

@@ -43,12 +43,12 @@ type Store struct {
 
 // ReadAll returns all flags, sorted by key.
 func ReadAll(ctx context.Context, q tables.Querier) ([]experiment.FeatureFlag, error) {
-	rows, err := q.Query(ctx, `SELECT definition, switched_off, version FROM feature_flag ORDER BY key`)
+	rows, err := q.Query(ctx, `SELECT definition, switched_off, version, definition -> 'approved_safe_values' FROM feature_flag ORDER BY key`)
 	if err != nil {
 		return nil, err
 	}
 	return pgx.CollectRows(rows, func(r pgx.CollectableRow) (f experiment.FeatureFlag, err error) {
-		err = r.Scan(&f.FlagDefinition, &f.SwitchedOff, &f.Version)
+		err = r.Scan(&f.FlagDefinition, &f.SwitchedOff, &f.Version, &f.ApprovedSafeValues)
 		return f, err
 	})
 }
@@ -56,7 +56,7 @@ func ReadAll(ctx context.Context, q tables.Querier) ([]experiment.FeatureFlag, e
 // statusSQL reads the flag $1, or all flags if $1 is empty. A new flag that is waiting for approval has version 0.
 const statusSQL = `
 SELECT coalesce(f.definition, p.definition), coalesce(f.switched_off, false), coalesce(f.version, 0), coalesce(f.updated_at, p.at),
-	u.evaluated_at, to_jsonb(p)
+	u.evaluated_at, to_jsonb(p), f.definition -> 'approved_safe_values'
 FROM feature_flag f
 FULL JOIN (SELECT * FROM feature_flag_proposal WHERE NOT approved) p USING (key)
 LEFT JOIN feature_flag_usage u USING (key)
@@ -70,7 +70,7 @@ func readStatuses(ctx context.Context, tx pgx.Tx, key string) ([]experiment.Flag
 	}
 	return pgx.CollectRows(rows, func(r pgx.CollectableRow) (f experiment.FlagStatus, err error) {
 		var evaluatedAt *time.Time
-		err = r.Scan(&f.FlagDefinition, &f.SwitchedOff, &f.Version, &f.UpdatedAt, &evaluatedAt, &f.Proposal)
+		err = r.Scan(&f.FlagDefinition, &f.SwitchedOff, &f.Version, &f.UpdatedAt, &evaluatedAt, &f.Proposal, &f.ApprovedSafeValues)
 		if f.UpdatedAt = f.UpdatedAt.UTC(); evaluatedAt != nil {
 			f.EvaluatedAt = evaluatedAt.UTC()
 		}

@@ -22,7 +22,8 @@ type recorder struct {
 	note experiment.Note
 	at   time.Time
 
-	placed []string // the draft experiments to which the change gives a position
+	placed     []string // the draft experiments to which the change gives a position
+	isApproved bool     // another user has approved the change
 }
 
 func (e *edit) recorder() recorder {

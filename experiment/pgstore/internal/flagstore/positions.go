@@ -28,7 +28,7 @@ func describeFlags(d experiment.Definitions, flags []experiment.FlagStatus, stal
 	list := d.ListFlags(flags, staleDays, now)
 	for _, f := range list.Flags {
 		if f.Proposal != nil {
-			f.Proposal.Changes = listChanges(f.FeatureFlag, resolveProposal(f))
+			f.Proposal.Changes = append(listChanges(f.FeatureFlag, resolveProposal(f)), f.ListConfirmations(f.Proposal.Definition)...)
 		}
 	}
 	return list

@@ -77,6 +77,7 @@ func (s *Store) Approve(ctx context.Context, key string, id int64) (experiment.F
 		}
 		e.note = experiment.Note{Author: p.Author + ", approved by " + caller.UserName(), Reason: strings.Trim(p.Reason+"; "+e.note.Reason, "; ")}
 		e.changes, e.current.Proposal, e.gate.Approved, e.gate.Note = p.Changes, nil, true, &e.note
+		e.isApproved = true
 		return e.save(ctx, d, e.current.SwitchedOff)
 	})
 }
