@@ -34,7 +34,10 @@ func Apply(ctx context.Context, steps []Step, report func(Step, Result)) {
 	var pending []Step
 	for _, step := range steps {
 		result := Result{Outcome: Deferred}
-		if !slices.ContainsFunc(pending, step.waitsFor) {
+		waitsFor := func(earlier Step) bool {
+			return step.planned.WaitsFor(earlier.planned, step.Impact.ApprovalDomain != "")
+		}
+		if !slices.ContainsFunc(pending, waitsFor) {
 			result = step.takeOrRequest(ctx)
 		}
 		if report(step, result); result.Outcome == Failed {
@@ -44,13 +47,6 @@ func Apply(ctx context.Context, steps []Step, report func(Step, Result)) {
 			pending = append(pending, step)
 		}
 	}
-}
-
-// waitsFor reports whether s must not be taken before the earlier step has taken effect. A step that needs approval itself has no effect
-// yet, but its request would replace an earlier request for the same object.
-func (s Step) waitsFor(earlier Step) bool {
-	_, name, _ := strings.Cut(s.What, " ")
-	return s.dependsOn(earlier) && (s.Impact.ApprovalDomain == "" || strings.HasSuffix(earlier.What, " "+name))
 }
 
 func (s Step) takeOrRequest(ctx context.Context) Result {

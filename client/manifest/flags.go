@@ -2,7 +2,6 @@ package manifest
 
 import (
 	"cmp"
-	"context"
 	"errors"
 	"fmt"
 	"regexp"
@@ -74,49 +73,6 @@ func findField(mapping *yaml.Node, name string) *yaml.Node {
 	for key, value := range yamlfile.Fields(yamlfile.Resolve(mapping)) {
 		if key.Value == name {
 			return yamlfile.Resolve(value)
-		}
-	}
-	return nil
-}
-
-func (p *planner) planFlags(ctx context.Context, want Set) error {
-	if len(want.Flags) == 0 {
-		return nil
-	}
-	if err := checkDeclaredFlags(want); err != nil {
-		return err
-	}
-	have, err := p.c.Flags().List(ctx, experiment.DefaultStaleDays)
-	if err != nil {
-		return err
-	}
-	for _, f := range want.Flags {
-		var old experiment.FlagStatus
-		if i := slices.IndexFunc(have.Flags, func(o experiment.FlagStatus) bool { return o.Key == f.Key }); i >= 0 {
-			old = have.Flags[i]
-		}
-		resolved, _ := f.KeepPositions(old.FlagDefinition, old.LiveExperiments)
-		p.addPutStep("flag "+f.Key, old.Version != 0, old.FlagDefinition, resolved, []string{"segment ", "domain "}, func(ctx context.Context) ([]string, error) {
-			stored, err := p.c.Flags().Put(ctx, f, old.Version)
-			return stored.Warnings, err
-		})
-		if old.Version == 0 { // Unlike a draft experiment, a new flag is live at once, so the plan shows its rules.
-			p.steps[len(p.steps)-1].Changes = differences(struct{}{}, f)
-		}
-	}
-	return nil
-}
-
-// checkDeclaredFlags compares the declared flags with the declared experiments. The cluster's dry run cannot do that, because it
-// sees one step at a time.
-func checkDeclaredFlags(want Set) error {
-	declared := experiment.Definitions{Layers: want.Layers}
-	for _, f := range want.Flags {
-		declared.Flags = append(declared.Flags, experiment.FeatureFlag{FlagDefinition: f})
-	}
-	for _, e := range want.Experiments {
-		if err := declared.CheckExperimentFlags(experiment.Experiment{Definition: e.Definition}); err != nil && e.State != experiment.StateArchived {
-			return fmt.Errorf("experiment %s: %w", e.Key, err)
 		}
 	}
 	return nil

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/applyplan"
 	"github.com/xpd-platform/xpd/internal/yamlfile"
 )
 
@@ -52,7 +53,7 @@ func TestDifferences_seesEveryChangeOfAJSONValue(t *testing.T) {
 				Factors:    []experiment.Factor{{Name: "v", Levels: []experiment.Value{v}}},
 			}
 		}
-		if got := append(differences(old, next), differences(define(old.Default), define(next.Default))...); len(got) != 4 {
+		if got := append(applyplan.Differences(old, next), applyplan.Differences(define(old.Default), define(next.Default))...); len(got) != 4 {
 			t.Errorf("from %s to %s, want one difference for each of the 4 places, got %q", from, to, got)
 		}
 	}

@@ -1,10 +1,10 @@
-package manifest
+package applyplan
 
 import (
 	"slices"
 
-	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/experiment/wire"
 )
 
 // orderDomains puts each domain after its parent, and after the siblings whose slots it takes. have holds the cluster's domains.
@@ -17,8 +17,8 @@ func orderDomains(want []experiment.Domain, have map[string]experiment.Domain) [
 
 // orderExperiments puts each experiment after the experiments whose slots it takes, and after the prerequisites that the cluster
 // lacks, wholly or in a required treatment. have holds the cluster's experiments.
-func orderExperiments(want []Experiment, have map[string]client.Experiment) []Experiment {
-	return sortByDependency(want, func(e, other *Experiment) bool {
+func orderExperiments(want []wire.DeclaredExperiment, have map[string]experiment.Experiment) []wire.DeclaredExperiment {
+	return sortByDependency(want, func(e, other *wire.DeclaredExperiment) bool {
 		old, exists := have[other.Key]
 		isMissing := func(key string) bool {
 			return !slices.ContainsFunc(old.Treatments, func(t experiment.Treatment) bool { return t.Key == key })
