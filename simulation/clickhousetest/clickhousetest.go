@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -15,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/xpd-platform/xpd/internal/pgtest"
 	"github.com/xpd-platform/xpd/internal/poll"
 	"github.com/xpd-platform/xpd/pipeline"
 	"github.com/xpd-platform/xpd/pipeline/clickhouse"
@@ -36,7 +36,7 @@ type Server struct {
 	dir string
 	cmd *exec.Cmd
 
-	web, native net.Listener // reserve the ports until the server starts
+	webPort, nativePort int
 }
 
 // config is the format of the server's config.xml. Its arguments are the directory, the HTTP port, the native port and
@@ -75,8 +75,9 @@ func newServer(tb testing.TB) *Server {
 		tb.Skip("ClickHouse is not installed: run scripts/install-deps.sh clickhouse to install Debian 12's package")
 	}
 	s := &Server{tb: tb, dir: tb.TempDir()}
-	s.web, s.native = s.listen(), s.listen()
-	s.Endpoint, s.Native = s.web.Addr().String(), s.native.Addr().String()
+	ports := pgtest.FreePorts(tb, 2) // Another connection could take an ephemeral port while the server starts.
+	s.webPort, s.nativePort = ports[0], ports[1]
+	s.Endpoint, s.Native = "127.0.0.1:"+strconv.Itoa(s.webPort), "127.0.0.1:"+strconv.Itoa(s.nativePort)
 	return s
 }
 
@@ -84,19 +85,11 @@ func newServer(tb testing.TB) *Server {
 func (s *Server) start(serverXML, profileXML string) {
 	s.tb.Helper()
 	const everyUser = `<networks><ip>127.0.0.0/8</ip></networks><quota>default</quota>`
-	s.must(errors.Join(s.web.Close(), s.native.Close(),
-		os.WriteFile(filepath.Join(s.dir, "config.xml"), fmt.Appendf(nil, config, s.dir, portOf(s.web), portOf(s.native), serverXML), 0o600),
+	s.must(errors.Join(
+		os.WriteFile(filepath.Join(s.dir, "config.xml"), fmt.Appendf(nil, config, s.dir, s.webPort, s.nativePort, serverXML), 0o600),
 		os.WriteFile(filepath.Join(s.dir, "users.xml"), fmt.Appendf(nil, users, Password, everyUser, profileXML), 0o600)))
 	s.tb.Cleanup(s.Kill)
 	s.Resume()
-}
-
-func portOf(l net.Listener) int { return l.Addr().(*net.TCPAddr).Port }
-
-func (s *Server) listen() net.Listener {
-	l, err := new(net.ListenConfig).Listen(s.tb.Context(), "tcp", "127.0.0.1:0")
-	s.must(err)
-	return l
 }
 
 func (s *Server) must(err error) {

@@ -19,7 +19,7 @@ func StartCluster(tb testing.TB, servers int) Cluster {
 	c, replicas := make(Cluster, servers), make([]string, servers)
 	for i := range c {
 		c[i] = newServer(tb)
-		replicas[i] = fmt.Sprintf(`<replica><host>127.0.0.1</host><port>%d</port></replica>`, portOf(c[i].native))
+		replicas[i] = fmt.Sprintf(`<replica><host>127.0.0.1</host><port>%d</port></replica>`, c[i].nativePort)
 	}
 	clusters := fmt.Sprintf(`<remote_servers><shards><shard>%s</shard></shards><replicas><shard>%s</shard></replicas></remote_servers>`,
 		strings.Join(replicas, `</shard><shard>`), strings.Join(replicas, ""))
