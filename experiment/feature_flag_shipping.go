@@ -23,8 +23,8 @@ func (e *Experiment) SetsFlag(treatment string, flags []FeatureFlag) bool {
 }
 
 // ApplyToFlags returns the flags that change when an experiment changes from previous to next, or an *InvalidError. step is the
-// zero Step for an edit. In addition to what ShipToFlags does, a revert sets next.Hold and positions the hold, and every stop or new
-// run also ends a shipped rule that a user has restored.
+// zero Step for an edit. In addition to what ShipToFlags does, a revert sets next.Hold and positions the hold, and every start, stop or
+// new run also ends a shipped rule that a user has restored, or that a file has brought from another cluster.
 func (d Definitions) ApplyToFlags(previous Experiment, next *Experiment, step Step) ([]FeatureFlag, error) {
 	if step.To == StateStopped && next.isReverted() && step.Rollout == nil {
 		return d.revert(&previous, next), nil
@@ -45,6 +45,7 @@ func (d Definitions) ShipToFlags(previous, next Experiment, rollout *Rollout) ([
 func (d Definitions) updateShippedRules(previous, next Experiment, step Step) (changed []FeatureFlag, _ error) {
 	rollout := step.Rollout
 	newlyShipped := rollout != nil || previous.Outcome.Ship != next.Outcome.Ship
+	endsEveryShippedRule := step.NewRun || step.To == StateStopped || step.To == StateRunning && previous.State == StateDraft
 	if err := d.checkShipping(next, rollout, newlyShipped || len(previous.Requires) == 0); err != nil {
 		return nil, err
 	}
@@ -56,7 +57,7 @@ func (d Definitions) updateShippedRules(previous, next Experiment, step Step) (c
 			f.Rules = slices.DeleteFunc(f.Rules, func(r FlagRule) bool { return r.Experiment == next.Key && (r.IsExperiment() || next.SwitchedOff) })
 		case rule.Value != Value{}:
 			f.Rules = f.shipRule(before, rule, shipment{previous.Outcome.Ship != next.Outcome.Ship, rollout, next.UpdatedAt})
-		case before.Value != Value{} || step.NewRun || step.To == StateStopped:
+		case before.Value != Value{} || endsEveryShippedRule:
 			f.Rules = f.endShippedRules(next.Key)
 		}
 		if slices.EqualFunc(old.Rules, f.Rules, FlagRule.equal) {
