@@ -153,7 +153,7 @@ func (s *Service) Handler(n Node) http.Handler {
 	return httpapi.New(httpapi.Options{
 		Assigner: store, Recorder: store, Layers: store, Experiments: store, Drafts: store, Past: store,
 		Importer: ownerCheckedImporter{store, o.Guard}, Data: store, Targets: store, Aliaser: store, Leaser: store.Leases(), Reviews: store, Links: store.Links(),
-		Flags: store.Flags(), FlagProposals: store.Flags(), Impacts: store.Impacts(),
+		Flags: store.Flags(), FlagProposals: store.Flags(), Impacts: store.Impacts(), ChangeTogether: s.changeTogether,
 		ReceivedNames: store.ReceivedNames, ApprovalInbox: store, Conclusions: store, RecordVerdicts: s.Reporter.RecordVerdicts,
 		NewWorkbook: func() (httpapi.Workbook, error) { return xlsx.New() },
 		Domains:     store.Domains, EventTypes: store.EventTypes, UnitTypes: store.UnitTypes, Guard: o.Guard, Origins: o.Guard.Origins,
@@ -166,5 +166,12 @@ func (s *Service) Handler(n Node) http.Handler {
 			}
 		},
 		OpenAPI: n.OpenAPI, //nolint:staticcheck // It forwards a deprecated field.
+	})
+}
+
+// changeTogether implements httpapi.Options.ChangeTogether.
+func (s *Service) changeTogether(ctx context.Context, fn func(context.Context, httpapi.ChangeSet) error) error {
+	return s.Store.ChangeTogether(ctx, func(ctx context.Context, set *pgstore.ChangeSet) error {
+		return fn(ctx, httpapi.ChangeSet{Store: set.Store, Flags: set.Store.Flags(), Transaction: set})
 	})
 }

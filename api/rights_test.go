@@ -126,7 +126,8 @@ func TestRights_viewersAndOthersOwnersOnlyRead(t *testing.T) {
 	walked := 0
 	err := chi.Walk(o.Routes.(chi.Routes), func(method, route string, _ http.Handler, _ ...func(http.Handler) http.Handler) error {
 		reads := method == http.MethodGet && !personal(route) || route == "/v1/power" || route == "/v1/links/find"
-		decidesRequest := strings.HasPrefix(route, "/v1/change-requests/") // The rights depend on the request; see TestImpact_segmentOfAGuardedFlag.
+		// The rights depend on the request; see TestImpact_segmentOfAGuardedFlag and TestApply_keepsTheRightsOfEachRoute.
+		decidesRequest := strings.HasPrefix(route, "/v1/change-requests/") || route == "/v1/apply"
 		if reads || decidesRequest || method == http.MethodOptions {
 			return nil
 		}

@@ -23,6 +23,7 @@ const (
 	ProblemSlotsTaken         = "/problems/slots-taken"          // the traffic slots are not free in the layer
 	ProblemNotJoined          = "/problems/not-joined"           // the IDs were not merged; see Client.Alias
 	ProblemBias               = "/problems/bias"                 // the change would bias the results, and the bias was not accepted
+	ProblemMergeConflict      = "/problems/merge-conflict"       // a set of definitions conflicts with changes in the cluster
 	ProblemStaleETag          = "/problems/stale-etag"           // the object has changed since the given version
 	ProblemTooLarge           = "/problems/too-large"            // the body exceeds the size limit
 	ProblemMediaType          = "/problems/media-type"           // the body's content type or encoding is not supported

@@ -49,7 +49,12 @@ type Set struct {
 	Metrics     []experiment.SharedMetric
 	Flags       []experiment.FlagDefinition
 	Experiments []Experiment
+
+	Exported []string // the objects whose documents start with ExportMarker, each as "KIND KEY"
 }
+
+// ExportMarker starts each file that xpd export writes. Users commit these files, so the text must not change.
+const ExportMarker = "# Written by xpd export."
 
 // Experiment is a definition with its desired state. An empty State leaves the current state unchanged.
 type Experiment struct {
@@ -98,6 +103,7 @@ func Parse(name string, text []byte, rules Rules) (Set, []Problem) {
 type reader struct {
 	rules      Rules
 	path       string // the file that is being read
+	isExported bool   // the document that is being read starts with ExportMarker
 	set        Set
 	declaredAt map[string]string // the FILE:LINE of each object, by "KIND KEY"
 	problems   []Problem
@@ -119,12 +125,25 @@ func (r *reader) readText(path string, text []byte) {
 		r.addError(nil, err)
 		return
 	}
-	for _, doc := range docs {
+	lines := strings.Split(strings.ReplaceAll(string(text), "\x00", ""), "\n") // Without its zero bytes, ASCII in UTF-16 is UTF-8.
+	for i, doc := range docs {
+		start := doc.Line - 1
+		if i == 0 {
+			start = 0
+		}
+		r.isExported = hasExportMarker(lines, start, doc.Content[0].Line-1)
 		r.readDocument(doc.Content[0])
 	}
 	if err != nil {
 		r.addError(nil, err)
 	}
+}
+
+// hasExportMarker searches the lines from the start of a document to its first key. The parser's comments are of no use, because the
+// parser attaches some of them to the previous document.
+func hasExportMarker(lines []string, start, end int) bool {
+	end = min(end, len(lines))
+	return start < end && slices.ContainsFunc(lines[start:end], func(line string) bool { return strings.Contains(line, ExportMarker) })
 }
 
 func (r *reader) readDocument(top *yaml.Node) {
@@ -187,6 +206,9 @@ func (r *reader) declare(kind, key string, node *yaml.Node) bool {
 		return false
 	}
 	r.declaredAt[name] = fmt.Sprintf("%s:%d", r.path, node.Line)
+	if r.isExported {
+		r.set.Exported = append(r.set.Exported, name)
+	}
 	return true
 }
 

@@ -130,3 +130,22 @@ func TestRead_errorLineNumbers(t *testing.T) {
 		}
 	}
 }
+
+func TestParse_findsTheExportMarker(t *testing.T) {
+	t.Parallel()
+	const marked = manifest.ExportMarker + " Remove this line to maintain the file by hand.\n"
+	const a, b = "flags:\n  - key: a\n    default: 1\n", "flags:\n  - key: b\n    default: 1\n"
+	utf16 := []byte{0xff, 0xfe}
+	for _, r := range marked + a {
+		utf16 = append(utf16, byte(r), 0)
+	}
+	for _, text := range []string{
+		marked + a, "\ufeff" + strings.ReplaceAll(marked+a, "\n", "\r\n"), string(utf16), "# Licence\n\n" + marked + "\n" + a, marked + "---\n" + a,
+		marked + a + "---\n" + b, b + "\n---\n" + marked + a, "# skipped: flag c\n---\n" + marked + a, b + "---\n" + marked + "\n" + a,
+		strings.ReplaceAll(b+"---\n"+marked+a, "\n", "\r\n"),
+	} {
+		if set, problems := manifest.Parse("f.yaml", []byte(text), nil); len(problems) > 0 || strings.Join(set.Exported, ",") != "flag a" {
+			t.Errorf("%q: exported %q, problems %v, want flag a", text, set.Exported, problems)
+		}
+	}
+}

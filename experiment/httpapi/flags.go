@@ -142,13 +142,18 @@ func (s *server) putFlag(r *route.Request, _ string) (experiment.FlagStatus, err
 		return experiment.FlagStatus{}, err
 	}
 	f, err := s.Flags.Put(r.Context(), d, version)
-	switch {
-	case in.SwitchedOff && !f.SwitchedOff:
+	if in.SwitchedOff && !f.SwitchedOff {
 		f.Warnings = append(f.Warnings, "switched_off: this field is read-only, and the flag is on: use switch-off to activate the kill switch")
-	case f.SwitchedOff:
-		f.Warnings = append(f.Warnings, "switched_off: the flag is switched off, so its rules have no effect until switch-on")
 	}
+	f.Warnings = append(f.Warnings, warnAboutSwitchedOff(f)...)
 	return f, err
+}
+
+func warnAboutSwitchedOff(f experiment.FlagStatus) []string {
+	if !f.SwitchedOff {
+		return nil
+	}
+	return []string{"switched_off: the flag is switched off, so its rules have no effect until switch-on"}
 }
 
 func (s *server) deleteFlag(r *route.Request, key string) (route.None, error) {

@@ -89,6 +89,10 @@ type Options struct {
 	FlagProposals FlagProposals
 	Impacts       Impacts // the impact of changes on flags, and change requests
 
+	// ChangeTogether calls fn to make several changes, and commits all of them or none. It enables the route for sets of definitions. fn can
+	// run again, and can outlast a call that fails.
+	ChangeTogether func(ctx context.Context, fn func(context.Context, ChangeSet) error) error
+
 	// RecordVerdicts is called after a run of the experiment was stopped, shipped or concluded, and must return promptly. Its error
 	// does not fail the request. It may be nil.
 	RecordVerdicts func(ctx context.Context, key string) error

@@ -24,7 +24,7 @@ type Loader interface {
 	LoadEvents(ctx context.Context, part experiment.ImportPart, events []experiment.Event) (experiment.ImportResult, error)
 }
 
-// limitBodies limits the size of request bodies. Import parts, unit lists and item rules have higher limits.
+// limitBodies limits the size of request bodies. Import parts, unit lists, item rules and sets of definitions have higher limits.
 func limitBodies(next http.Handler) http.Handler {
 	standard, part, list := problem.Limit(maxBatchBody)(next), problem.Limit(wire.MaxPartBytes)(next), problem.Limit(maxListBytes)(next)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -33,7 +33,7 @@ func limitBodies(next http.Handler) http.Handler {
 			return
 		}
 		isUnitList := strings.HasPrefix(r.URL.Path, "/v1/segments/") && strings.HasSuffix(r.URL.Path, "/units")
-		if isUnitList || strings.HasPrefix(r.URL.Path, "/v1/item-rules/") {
+		if isUnitList || strings.HasPrefix(r.URL.Path, "/v1/item-rules/") || strings.HasPrefix(r.URL.Path, applyPath) {
 			list.ServeHTTP(w, r)
 			return
 		}

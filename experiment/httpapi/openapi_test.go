@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"context"
 	"encoding/json"
 	"log/slog"
 	"net/http"
@@ -37,6 +38,7 @@ func stubOptions() Options {
 	return Options{
 		Importer: stub, Data: stub, Aliaser: stub, Leaser: stub, Reviews: stub,
 		Flags: struct{ Flags }{}, Impacts: struct{ Impacts }{}, ApprovalInbox: struct{ ApprovalInbox }{}, Conclusions: struct{ Conclusions }{},
+		ChangeTogether: func(context.Context, func(context.Context, ChangeSet) error) error { return nil },
 		Targets: struct {
 			Targets
 			optionalTargets

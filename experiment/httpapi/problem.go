@@ -19,6 +19,7 @@ const (
 	kindNoRoute
 	kindMethod
 	kindIfMatchMissing
+	kindMergeConflict
 	kindEnd // marks the end of the list, for tests
 )
 
@@ -33,6 +34,8 @@ func (k problemKind) describe() problem.Kind {
 		d.Slug, d.Title, d.Status = "method-not-allowed", "The method is not allowed for this path", http.StatusMethodNotAllowed
 	case kindIfMatchMissing:
 		d.Slug, d.Title, d.Status = "if-match-missing", "The change needs an If-Match header", http.StatusPreconditionRequired
+	case kindMergeConflict:
+		d.Slug, d.Title, d.Status = "merge-conflict", "The definitions conflict with changes in the cluster", http.StatusConflict
 	case kindEnd:
 		return problem.Internal()
 	}
@@ -53,6 +56,14 @@ func invalid(field, format string, args ...any) error {
 func renameUnitField(field string, err error) error {
 	if e, ok := errors.AsType[*experiment.InvalidError](err); ok {
 		return invalid(field+strings.TrimPrefix(e.Field, "unit"), "%s", e.Reason)
+	}
+	return err
+}
+
+// prefixField puts prefix, the location of an object in the request, before the field of an *experiment.InvalidError.
+func prefixField(prefix string, err error) error {
+	if e, ok := errors.AsType[*experiment.InvalidError](err); ok {
+		return invalid(prefix+e.Field, "%s", e.Reason)
 	}
 	return err
 }

@@ -33,6 +33,9 @@ func (s *server) buildTable() route.Table {
 	if s.Impacts != nil {
 		rows = append(rows, s.listImpactRoutes()...)
 	}
+	if s.ChangeTogether != nil {
+		rows = append(rows, s.listApplyRoutes()...)
+	}
 	if s.Aliaser != nil {
 		rows = append(rows, listAliasRoutes(s.Aliaser)...)
 	}
@@ -101,7 +104,6 @@ func (s *server) listUnitRoutes() []route.Route {
 
 func (s *server) listDefinitionRoutes() []route.Route {
 	const exists = "An identical object already exists."
-	acceptBias := route.Query[bool]("accept_bias", "Make the change although it biases the result. Reports then show a warning.").Named("AcceptBias")
 	return []route.Route{{
 		Pattern: "GET /v1/layers", ID: "listLayers", Summary: "List layers",
 		Access: route.Experiments(), Handler: route.NoBody(s.listLayers),
@@ -133,12 +135,12 @@ func (s *server) listDefinitionRoutes() []route.Route {
 		Pattern: "PUT /v1/experiments/{key}", ID: "reviseExperiment", Summary: "Replace the definition of an experiment",
 		Description: "The body is a definition, or a whole experiment in which only the definition has changed.",
 		Access:      route.Experiments(), Handler: route.Decoding[experiment.Definition](s.reviseExperiment),
-		Params: append(changeParams(requiredIfMatchParam()), acceptBias), Responses: describeETag(),
+		Params: append(changeParams(requiredIfMatchParam()), acceptBiasParam()), Responses: describeETag(),
 	}, {
 		Pattern: "PATCH /v1/experiments/{key}", ID: "patchExperiment", Summary: "Change parts of the definition of an experiment",
 		Description: "The body is a JSON merge patch (RFC 7396), in which null removes a field.",
 		Access:      route.Experiments(), Handler: route.NoBody(withKey(s.patchExperiment)),
-		Params: append(changeParams(ifMatchParam()), acceptBias), Responses: describeETag(),
+		Params: append(changeParams(ifMatchParam()), acceptBiasParam()), Responses: describeETag(),
 		Body: &route.Body{Content: route.Content{route.MediaJSON: map[string]any{}, "application/merge-patch+json": map[string]any{}}},
 	}, {
 		Pattern: "DELETE /v1/experiments/{key}", ID: "deleteExperiment", Summary: "Delete an experiment that never ran",

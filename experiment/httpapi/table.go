@@ -74,6 +74,10 @@ func reasonParam() route.Param {
 	return route.Query[string]("reason", "The reason for the change, which the history shows.").Constrain("maxLength=200").Named("Reason")
 }
 
+func acceptBiasParam() route.Param {
+	return route.Query[bool]("accept_bias", "Make the change although it biases the result. Reports then show a warning.").Named("AcceptBias")
+}
+
 func ifMatchParam() route.Param {
 	return route.Header[string]("If-Match", "The ETag of the version to change, or *.").Named("IfMatch")
 }

@@ -69,21 +69,14 @@ func authorOf(ctx context.Context) string {
 // describes the groups of units outside the tested audience that get a treatment because e ships it to everyone.
 func (s *server) describeChange(r *route.Request, previous, e experiment.Experiment, newlyIncluded ...string) wire.Experiment {
 	out := encodeExperiment(e)
-	out.Warnings = append(experimentWarnings(e, s.Now()), crossExperimentWarnings(r.Context(), s, e)...)
-	out.Warnings = append(out.Warnings, s.warnAboutSwitchedOffFlags(r.Context(), e)...)
-	out.Impact, out.Warnings = impactOf(r.Context()), append(out.Warnings, warnAboutImpact(r.Context(), false)...)
+	out.Impact, out.Warnings = impactOf(r.Context()), s.warnAboutExperiment(r.Context(), e)
 	if out.NewlyIncluded = newlyIncluded; len(newlyIncluded) > 0 {
 		out.Warnings = append(out.Warnings, "ship: shipping to everyone also gives the treatment to these untested units: "+strings.Join(newlyIncluded, "; ")+
 			": to exclude these units, ship to the tested audience (tested_audience)")
 	}
 	dry := experiment.NoteOf(r.Context()).DryRun
 	changes, units := s.diffVersions(r.Request, previous, e, dry)
-	for _, c := range changes {
-		if c.Effect == experiment.EffectBias || c.Why != "" && strings.HasSuffix(c.Field, ".weight") {
-			out.Warnings = append(out.Warnings, c.Field+": "+c.Why)
-		}
-	}
-	if !dry {
+	if out.Warnings = append(out.Warnings, warnAboutChanges(changes)...); !dry {
 		setETag(r, e.Version)
 		return out
 	}
@@ -94,19 +87,39 @@ func (s *server) describeChange(r *route.Request, previous, e experiment.Experim
 	return out
 }
 
-// diffVersions returns the changes from previous to e, and the number of enrolled units. It counts the units only if a
-// change is biased or alwaysCount is set. The number is 0 if previous has no run, and experiment.AnyUnits if the units
-// were not counted. A failure to count is ignored, because the change has already been made.
+// warnAboutExperiment returns the warnings about e, which the change in ctx has stored.
+func (s *server) warnAboutExperiment(ctx context.Context, e experiment.Experiment) []string {
+	return slices.Concat(experimentWarnings(e, s.Now()), crossExperimentWarnings(ctx, s, e), s.warnAboutSwitchedOffFlags(ctx, e), warnAboutImpact(ctx, false))
+}
+
+// warnAboutChanges explains the changes that bias the result or change a weight.
+func warnAboutChanges(changes []experiment.Change) (out []string) {
+	for _, c := range changes {
+		if c.Effect == experiment.EffectBias || c.Why != "" && strings.HasSuffix(c.Field, ".weight") {
+			out = append(out, c.Field+": "+c.Why)
+		}
+	}
+	return out
+}
+
+// diffVersions is compareVersions for a request that may be a retry.
 func (s *server) diffVersions(r *http.Request, previous, e experiment.Experiment, alwaysCount bool) ([]experiment.Change, int64) {
 	if !numbering.Follows(e.Version, previous.Version) {
 		return s.retriedChanges(r, e), experiment.AnyUnits
 	}
+	return s.compareVersions(r.Context(), previous, e, alwaysCount)
+}
+
+// compareVersions returns the changes from previous to e, and the number of enrolled units. It counts the units only if a
+// change is biased or alwaysCount is set. The number is 0 if previous has no run, and experiment.AnyUnits if the units
+// were not counted. A failure to count is ignored, because the change has already been made.
+func (s *server) compareVersions(ctx context.Context, previous, e experiment.Experiment, alwaysCount bool) ([]experiment.Change, int64) {
 	units := previous.Enrolled(nil, e.Version)
 	changes := experiment.Changes(&previous, &e, units)
 	if s.Past == nil || units == 0 || !alwaysCount && len(experiment.Biased(changes)) == 0 {
 		return changes, units
 	}
-	units, err := s.Past.Enrolled(r.Context(), previous)
+	units, err := s.Past.Enrolled(ctx, previous)
 	if err != nil {
 		return changes, experiment.AnyUnits
 	}

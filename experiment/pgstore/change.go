@@ -23,6 +23,9 @@ func (s *Store) change(ctx context.Context, fn tables.ChangeFunc) error {
 // for local evaluation, applyChange waits until the SDKs release the layer, and returns an *experiment.LeasedError if
 // that wait times out.
 func (s *Store) applyChange(ctx context.Context, ch tables.Change) error {
+	if s.set != nil {
+		return s.set.applyChange(ctx, ch)
+	}
 	return leases.RecallAndRetry(ctx, s.db, ch.WaitForLeases, func() error { return s.tryChange(ctx, ch) })
 }
 
@@ -36,10 +39,15 @@ func (s *Store) tryChange(ctx context.Context, ch tables.Change) error {
 	}
 	defer s.changing.Release(1)
 	note := experiment.NoteOf(ctx)
+	return s.commitChange(ctx, func(ctx context.Context, tx pgx.Tx) (int64, error) { return s.writeChange(ctx, tx, ch, note) })
+}
+
+// commitChange runs write in a transaction, and waits until this node has loaded the version of the definitions that write returns.
+func (s *Store) commitChange(ctx context.Context, write func(context.Context, pgx.Tx) (version int64, err error)) error {
 	var version int64
 	err := s.db.Do(ctx, func(ctx context.Context, c *pgx.Conn) error {
 		err := pgx.BeginFunc(ctx, c, func(tx pgx.Tx) (err error) {
-			version, err = s.writeChange(ctx, tx, ch, note)
+			version, err = write(ctx, tx)
 			return err
 		})
 		if errors.Is(err, errDryRun) {
@@ -47,7 +55,7 @@ func (s *Store) tryChange(ctx context.Context, ch tables.Change) error {
 		}
 		return err
 	})
-	if err != nil || note.DryRun {
+	if err != nil || experiment.NoteOf(ctx).DryRun {
 		return err
 	}
 	_, err = s.awaitVersion(ctx, version)

@@ -41,8 +41,10 @@ func (s *Store) Delete(ctx context.Context, key string, version int64) error {
 			return false, err
 		}
 		attemptedID = e.ID
-		_, err = tx.Exec(ctx, deleteDraftSQL, e.ID)
-		return false, err
+		if _, err := tx.Exec(ctx, deleteDraftSQL, e.ID); err != nil {
+			return false, err
+		}
+		return false, tables.RecordDeletion(ctx, tx, impact.KindExperiment, key, s.timestamp())
 	})
 	if err != nil {
 		return fmt.Errorf("delete experiment %q: %w", key, err)

@@ -166,8 +166,10 @@ func (s *Store) DeleteSegment(ctx context.Context, key string) error {
 			return false, err
 		}
 		deleted = g
-		_, err = tx.Exec(ctx, `DELETE FROM segment WHERE key = $1`, key)
-		return false, err
+		if _, err := tx.Exec(ctx, `DELETE FROM segment WHERE key = $1`, key); err != nil {
+			return false, err
+		}
+		return false, tables.RecordDeletion(ctx, tx, impact.KindSegment, key, s.timestamp())
 	})
 	if err != nil {
 		return fmt.Errorf("delete segment %q: %w", key, err)

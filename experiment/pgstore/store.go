@@ -117,6 +117,9 @@ type Store struct {
 	// changing serializes this node's changes. Concurrent changes would each hold a connection while they wait for the
 	// definitions lock, and could exhaust the pool.
 	changing *semaphore.Weighted
+	// changingSet does the same for sets of changes. It is separate, so that a set sees in the database that a single change is waiting.
+	changingSet *semaphore.Weighted
+	set         *ChangeSet // not nil in the Store of a set
 
 	// Each kind of request has its own group commit queue.
 	lookups     *group[experiment.UnitKey, lookupResult]
@@ -145,10 +148,10 @@ func New(o Options) (*Store, error) {
 		return nil, fmt.Errorf("cannot create the targeting rule cache: %w", err)
 	}
 	s := &Store{
-		db: o.DB, listen: o.ListenConn, now: o.Now, log: o.Logger, cache: units, compiler: rules,
+		listen: o.ListenConn, now: o.Now, log: o.Logger, cache: units, compiler: rules,
 		loading: semaphore.NewWeighted(1), changing: semaphore.NewWeighted(1), aliasFollower: aliasFollower{db: o.DB, cache: units},
 		mayApprove: o.MayApprove, maxBlocked: o.MaxBlocked, onErasure: o.OnErasure, reloaded: make(chan struct{}, 1), createdAt: time.Now(),
-		rewindMark: o.RewindMark,
+		rewindMark: o.RewindMark, changingSet: semaphore.NewWeighted(1),
 	}
 	if s.rewindMark == nil {
 		s.rewindMark = func() int64 { return 0 }
@@ -158,12 +161,7 @@ func New(o Options) (*Store, error) {
 	}
 	s.received = &received.Store{DB: o.DB, Now: o.Now, Logger: o.Logger}
 	s.imports = imports.New(o.DB, o.Now, s.applyChange, s.received)
-	s.impacts = &impactstore.Store{DB: o.DB, Now: s.timestamp, Change: s.change, ReadDefinitions: s.readCompilableDefinitions, Apply: s.applyRequest}
-	s.flags = &flagstore.Store{
-		DB: o.DB, Now: s.timestamp, Logger: o.Logger,
-		Change: s.applyChange, ReadDefinitions: s.readCompilableDefinitions, CheckRule: rules.check, CheckNodes: requireFlagSupport,
-		CheckPositions: requirePositionSupport, NewReleaseGate: s.impacts.NewReleaseGate,
-	}
+	s.connectDefinitions(o.DB)
 	s.leases = leases.NewManager(o.DB, leases.Store{
 		Definitions: s.Definitions, Refresh: s.refresh, AwaitVersion: s.awaitVersion, CheckNodes: requireLeaseSupport, WriteDecisions: s.writeDecisions,
 		FlagUsage: &s.flags.Usage,
@@ -177,6 +175,17 @@ func New(o Options) (*Store, error) {
 	s.events = newGroup(s, groupEvent, limit, s.flushEvents)
 	s.aliases = newGroup(s, groupAlias, limit, s.flushAliases)
 	return s, nil
+}
+
+// connectDefinitions makes s and its stores of flags and impacts use db.
+func (s *Store) connectDefinitions(db DB) {
+	s.db = db
+	s.impacts = &impactstore.Store{DB: db, Now: s.timestamp, Change: s.change, ReadDefinitions: s.readCompilableDefinitions, Apply: s.applyRequest}
+	s.flags = &flagstore.Store{
+		DB: db, Now: s.timestamp, Logger: s.log,
+		Change: s.applyChange, ReadDefinitions: s.readCompilableDefinitions, CheckRule: s.compiler.check, CheckNodes: requireFlagSupport,
+		CheckPositions: requirePositionSupport, NewReleaseGate: s.impacts.NewReleaseGate,
+	}
 }
 
 // Run follows the definitions and flushes writes until ctx ends. Cancel ctx only after the last request has completed,

@@ -31,17 +31,27 @@ type Func = func(ctx context.Context, tx pgx.Tx) error
 // Write runs fn in a transaction. It commits if fn returns nil, and otherwise rolls back. The commit
 // waits for the synchronous standbys only if fn wrote something.
 func Write(ctx context.Context, db Writer, fn Func) error {
+	if j, ok := db.(Joined); ok {
+		return pgx.BeginFunc(ctx, j.Tx, func(tx pgx.Tx) error { return fn(ctx, tx) })
+	}
 	return db.Do(ctx, inTransaction(pgx.TxOptions{}, fn))
 }
 
 // Read runs fn in a read-only transaction.
 func Read(ctx context.Context, db Reader, fn Func) error {
-	return db.Read(ctx, inTransaction(pgx.TxOptions{AccessMode: pgx.ReadOnly}, fn))
+	return read(ctx, db, pgx.TxOptions{AccessMode: pgx.ReadOnly}, fn)
 }
 
 // ReadSnapshot runs fn in a read-only transaction whose statements all see the same snapshot.
 func ReadSnapshot(ctx context.Context, db Reader, fn Func) error {
-	return db.Read(ctx, inTransaction(pgx.TxOptions{IsoLevel: pgx.RepeatableRead, AccessMode: pgx.ReadOnly}, fn))
+	return read(ctx, db, pgx.TxOptions{IsoLevel: pgx.RepeatableRead, AccessMode: pgx.ReadOnly}, fn)
+}
+
+func read(ctx context.Context, db Reader, options pgx.TxOptions, fn Func) error {
+	if j, ok := db.(Joined); ok {
+		return j.read(ctx, fn)
+	}
+	return db.Read(ctx, inTransaction(options, fn))
 }
 
 // ReadLong runs an expensive fn on a standby that has all earlier commits if db supports that, and otherwise on the primary.

@@ -266,6 +266,9 @@ func (s *Store) Delete(ctx context.Context, key string, force bool) error {
 		if _, err := e.tx.Exec(ctx, deleteSQL, key); err != nil {
 			return err
 		}
+		if err := tables.RecordDeletion(ctx, e.tx, impact.KindFlag, key, e.now); err != nil {
+			return err
+		}
 		return e.recorder().notify(ctx, key, flagoutbox.KindChanged, "flag "+key+" was deleted", nil)
 	})
 	if note := experiment.NoteOf(ctx); err == nil && !note.DryRun {

@@ -1,0 +1,151 @@
+package api_test
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/experiment/pgstore"
+	"github.com/xpd-platform/xpd/experiment/wire"
+	"github.com/xpd-platform/xpd/internal/testkit"
+)
+
+const applyRoute, previewRoute = "POST /v1/apply", "POST /v1/apply?dry_run=1"
+
+// exportOfFlag returns a request with the exported flag f, whose only rule has the given percentage. more has further fields.
+func exportOfFlag(percent int, more string) string {
+	return fmt.Sprintf(`{%s "exported":["flag f"],"flags":[{"key":"f","owner":"Team A","default":false,"rules":[{"value":true,"percent":%d}]}]}`, more, percent)
+}
+
+func (o teamNode) setPercent(who string, percent int) {
+	o.t.Helper()
+	o.want(200, who, "PUT /v1/flags/f?reason=errors", fmt.Sprintf(`{"owner":"Team A","default":false,"rules":[{"value":true,"percent":%d}]}`, percent))
+}
+
+func TestApply_previewSeesEarlierSteps(t *testing.T) {
+	t.Parallel()
+	o := newTeamNode(t)
+	o.want(200, "ann", "PUT /v1/flags/f", `{"default":false}`)
+	const segment = `{"segments":[{"key":"blocked"}],"flags":[{"key":"f",`
+	o.want(200, "ann", previewRoute, segment+`"default":false,"rules":[{"when":"!segment(\"blocked\")","value":true}]}]}`,
+		`"from":false,"to":true`, "includes and excludes nobody")
+	o.want(200, "ann", previewRoute, `{"layers":[{"key":"new","unit_type":"user"}],"experiments":[{"key":"e","layer":"new","state":"running",
+		"slots":[{"from":0,"to":10000}],"treatments":[{"key":"a","control":true,"weight":1},{"key":"b","weight":1,"values":{"f":true}}]}]}`,
+		"start experiment e", `"from":false,"to":true`)
+	o.want(404, "ann", "GET /v1/layers/new", "")
+
+	o.want(422, "ann", applyRoute, segment+`"default":"text"}]}`, "nothing was changed", "change flag f")
+	o.want(404, "ann", "GET /v1/segments/blocked", "")
+	o.want(422, "ann", applyRoute, `{"segments":[{"key":"a"},{"key":"a"}]}`, "segments[1].key", "declared twice")
+}
+
+func TestApply_keepsTheRightsOfEachRoute(t *testing.T) {
+	t.Parallel()
+	o := newTeamNode(t)
+	o.want(403, "web", previewRoute, `{}`)
+	o.want(403, "vic", applyRoute, exportOfFlag(50, ""), "may not change flags")
+	o.want(403, "olga", applyRoute, exportOfFlag(50, `"segments":[{"key":"g"}],`), "may not change segments")
+	o.want(403, "olga", applyRoute, `{"flags":[{"key":"other","default":1}]}`)
+	o.want(200, "olga", applyRoute, exportOfFlag(50, ""), `"applied"`)
+
+	// A viewer must not move the base of the merge, or the next apply would undo the rollback.
+	o.setPercent("bob", 0)
+	o.want(200, "vic", applyRoute, exportOfFlag(0, ""), `"steps":[]`)
+	o.want(200, "ann", applyRoute, exportOfFlag(50, ""), `"steps":[]`, `"kept"`)
+}
+
+func TestApply_conflicts(t *testing.T) {
+	t.Parallel()
+	o := newTeamNode(t)
+	o.want(200, "ann", applyRoute, exportOfFlag(50, ""))
+	o.setPercent("bob", 0)
+	o.want(409, "ann", applyRoute, exportOfFlag(80, ""), "merge-conflict", "flag f: rule 1: changed here by bob", "(errors)")
+	o.want(200, "ann", applyRoute, exportOfFlag(80, `"prefer":"cluster",`), `"steps":[]`)
+	o.want(200, "ann", applyRoute, exportOfFlag(80, ""), `"steps":[]`, `"kept"`)
+	o.want(200, "ann", applyRoute, exportOfFlag(100, `"prefer":"file",`), "replaces: rule 1")
+	o.wantFlag("f", `"value":true`)
+
+	o.want(204, "bob", "DELETE /v1/flags/f?force=1&reason=unused", "")
+	o.want(200, "ann", applyRoute, exportOfFlag(100, ""), `"steps":[]`, `"cluster":"deleted"`, `"reason":"unused"`)
+	handWritten := strings.Replace(exportOfFlag(100, "%s"), `"exported":["flag f"],`, "", 1)
+	o.want(200, "ann", applyRoute, fmt.Sprintf(handWritten, `"merge":true,`), `"steps":[]`)
+	o.want(200, "ann", applyRoute, fmt.Sprintf(handWritten, ""), "create flag f", "add --merge")
+}
+
+func TestApply_approvals(t *testing.T) {
+	t.Parallel()
+	o := newTeamNode(t)
+	o.want(200, "ann", applyRoute, exportOfFlag(10, ""))
+	o.guardEverything()
+	o.want(200, "ann", previewRoute, exportOfFlag(50, ""), `"waiting"`, `"approval_domain":"everyone"`)
+	o.want(200, "ann", applyRoute, exportOfFlag(50, ""), `"waiting"`)
+	o.want(200, "ann", applyRoute, exportOfFlag(50, ""), `"waiting"`)
+	proposal := testkit.Must(o.Store.Flags().Get(t.Context(), "f"))(t).Proposal
+	o.want(200, "bob", "POST /v1/flags/f/approve", fmt.Sprintf(`{"proposal":%d}`, proposal.ID))
+
+	// The rollback restores the percentage of the last apply that needed no approval.
+	o.setPercent("bob", 10)
+	o.want(200, "ann", applyRoute, exportOfFlag(50, ""), `"steps":[]`, `"kept"`)
+}
+
+func TestApply_confirmsOnlyThePreview(t *testing.T) {
+	t.Parallel()
+	o := newTeamNode(t)
+	confirmPreview := func() string {
+		var preview wire.ApplyResult
+		testkit.NoError(t, json.Unmarshal([]byte(o.want(200, "ann", previewRoute, exportOfFlag(50, ""))), &preview))
+		return exportOfFlag(50, `"id":"7d0ad1ac-6c4d-4a4e-8a57-0c1f0a0f6f11","expect":"`+preview.Digest+`",`)
+	}
+	request := confirmPreview()
+	o.setPercent("bob", 20)
+	o.want(412, "ann", applyRoute, request, "has changed since the preview")
+
+	request = confirmPreview()
+	first := o.want(200, "ann", applyRoute, request, "change flag f")
+	o.setPercent("bob", 0)
+	if repeated := o.want(200, "ann", applyRoute, request); repeated != first {
+		t.Errorf("a repeated request returns %s, want %s", repeated, first)
+	}
+	o.wantFlag("f", `"value":false`)
+}
+
+func TestChangeTogether_blocksNeitherEnrollmentNorAKillSwitch(t *testing.T) {
+	t.Parallel()
+	o := newTeamNode(t)
+	o.want(200, "ann", "PUT /v1/flags/f", `{"default":false}`)
+	o.createExperimentOn("ann", "test", "", "f", "false", "true")
+	o.want(200, "ann", "POST /v1/experiments/test/start", "")
+	switchedOff, attempts := make(chan error, 1), 0
+	err := o.Store.ChangeTogether(t.Context(), func(ctx context.Context, set *pgstore.ChangeSet) error {
+		if attempts++; attempts == 1 {
+			o.want(200, "web", "POST /v1/treatments", `{"unit":{"type":"user","id":"new"}}`, `"treatment"`)
+			go func() {
+				_, err := o.Store.Flags().SetKillSwitch(t.Context(), "f", true)
+				switchedOff <- err
+			}()
+		}
+		for { // The first attempt ends only by giving way.
+			if _, err := set.Store.PutSegment(ctx, experiment.Segment{Key: "g"}, 0); err != nil || attempts > 1 {
+				return err
+			}
+		}
+	})
+	testkit.NoError(t, err)
+	testkit.NoError(t, <-switchedOff)
+	o.want(200, "ann", "GET /v1/segments/g", "")
+}
+
+// A file can bring the rule that ships a treatment to a cluster where the experiment is still a draft.
+func TestApply_draftStartsInPlaceOfAPromotedShippedRule(t *testing.T) {
+	t.Parallel()
+	o := newTeamNode(t)
+	o.want(200, "ann", "PUT /v1/flags/f", `{"default":false}`)
+	o.createExperimentOn("ann", "test", "", "f", "false", "true")
+	o.want(200, "ann", applyRoute, `{"flags":[{"key":"f","default":false,"rules":[{"value":false},{"experiment":"test","value":true}]}]}`)
+	o.want(200, "ann", "POST /v1/experiments/test/start", "")
+	o.want(200, "ann", "GET /v1/flags/f", "", `{"experiment":"test"}]`)
+	o.wantFlag("f", `"value":false`)
+}

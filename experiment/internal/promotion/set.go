@@ -1,0 +1,236 @@
+package promotion
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/experiment/wire"
+	"github.com/xpd-platform/xpd/internal/applyplan"
+)
+
+// maxVersions limits the versions of an object that a merge looks at.
+const maxVersions = 200
+
+// History is the past of one object in the cluster.
+type History struct {
+	// Versions starts with the oldest version. A Definition is an experiment.Domain, Segment, SharedMetric, FeatureFlag or Experiment.
+	Versions []Version[any]
+	Deletion Change // the last deletion, if there was one
+}
+
+// Histories reads the past of objects. An unknown object has an empty history.
+type Histories interface {
+	ReadHistory(ctx context.Context, kind, key string) (History, error)
+}
+
+// Input is what MergeSet compares.
+type Input struct {
+	wire.ApplyRequest
+
+	Cluster   applyplan.Cluster
+	Records   []Record
+	Histories Histories
+	Now       time.Time
+}
+
+// Result is the outcome of MergeSet.
+type Result struct {
+	Set             wire.DefinitionSet // the definitions that the cluster should have
+	Kept, Conflicts []wire.Divergence  // with a preferred side, there are no conflicts
+	// Replaced has, by object, the cluster's changes that the set replaces, because the object is not merged or the file is preferred.
+	Replaced map[string][]wire.Divergence
+
+	entries []entry
+}
+
+// MergeSet merges each object of the request with the cluster's object, if the request asks for that.
+func MergeSet(ctx context.Context, in Input) (Result, error) {
+	m := &setMerger{Input: in, records: map[recordKey]Record{}, Result: Result{Replaced: map[string][]wire.Divergence{}}}
+	for _, r := range in.Records {
+		m.records[recordKey{r.Object, r.IsExported}] = r
+	}
+	m.Set.Layers = in.Layers // A layer cannot change.
+	for _, merge := range []func(context.Context) error{m.mergeFields, m.mergeFlags, m.mergeExperiments} {
+		if err := merge(ctx); err != nil {
+			return Result{}, err
+		}
+	}
+	return m.Result, nil
+}
+
+type setMerger struct {
+	Input
+	Result
+
+	records map[recordKey]Record
+}
+
+// subject is one object of a set.
+type subject[T any] struct {
+	kind, key string
+	rules     Kind[T]
+	file      T
+	cluster   *T     // nil if the cluster lacks the object
+	version   int64  // of the cluster's object
+	owner     string // of the cluster's object, or of the file's new object
+
+	// convert returns a Definition of the history in the form of file. The default is a type assertion.
+	convert func(stored any, base *T) T
+	// adjust, if not nil, changes the object before the merge.
+	adjust func(o *Object[T])
+}
+
+func (s subject[T]) name() string { return s.kind + " " + s.key }
+
+func (m *setMerger) mergeFields(ctx context.Context) (err error) {
+	m.Set.Domains, err = mergeByFields(ctx, m, applyplan.KindDomain, m.Domains, m.Cluster.Domains,
+		func(d experiment.Domain) (string, int64) { return d.Key, d.Version })
+	if err != nil {
+		return err
+	}
+	m.Set.Segments, err = mergeByFields(ctx, m, applyplan.KindSegment, m.Segments, m.Cluster.Segments,
+		func(g experiment.Segment) (string, int64) { return g.Key, g.Version })
+	if err != nil {
+		return err
+	}
+	m.Set.Metrics, err = mergeByFields(ctx, m, applyplan.KindMetric, m.Metrics, m.Cluster.Metrics,
+		func(s experiment.SharedMetric) (string, int64) { return s.Key, s.Version })
+	return err
+}
+
+func mergeByFields[T any](ctx context.Context, m *setMerger, kind string, files, stored []T, identify func(T) (key string, version int64)) (merged []T, _ error) {
+	for _, file := range files {
+		s := subject[T]{kind: kind, rules: Fields[T](), file: file}
+		s.key, _ = identify(file)
+		for i := range stored {
+			if key, version := identify(stored[i]); key == s.key {
+				s.cluster, s.version = &stored[i], version
+			}
+		}
+		definition, err := mergeObject(ctx, m, s)
+		if err != nil {
+			return nil, err
+		}
+		if definition != nil {
+			merged = append(merged, *definition)
+		}
+	}
+	return merged, nil
+}
+
+func (m *setMerger) mergeFlags(ctx context.Context) error {
+	states := map[string]experiment.State{}
+	for _, e := range m.Cluster.Experiments {
+		isDeclared := slices.ContainsFunc(m.Experiments, func(d wire.DeclaredExperiment) bool { return d.Key == e.Key })
+		if e.State != experiment.StateDraft || !isDeclared {
+			states[e.Key] = e.State
+		}
+	}
+	stored := map[string]*experiment.FlagStatus{}
+	for i, f := range m.Cluster.Flags {
+		if f.Version != 0 { // Otherwise the flag is only proposed.
+			stored[f.Key] = &m.Cluster.Flags[i]
+		}
+	}
+	for _, file := range m.Flags {
+		s := subject[experiment.FlagDefinition]{kind: applyplan.KindFlag, key: file.Key, rules: Flags(states, m.Now), file: file, owner: file.Owner}
+		s.convert = func(stored any, _ *experiment.FlagDefinition) experiment.FlagDefinition {
+			f, _ := stored.(experiment.FeatureFlag)
+			return f.FlagDefinition
+		}
+		if f := stored[file.Key]; f != nil {
+			s.cluster, s.version, s.owner = &f.FlagDefinition, f.Version, f.Owner
+		}
+		definition, err := mergeObject(ctx, m, s)
+		if err != nil {
+			return err
+		}
+		if definition != nil {
+			m.Set.Flags = append(m.Set.Flags, definition.Normalize())
+		}
+	}
+	return nil
+}
+
+// mergeObject returns the definition that the cluster should have, or nil if the object stays deleted.
+func mergeObject[T any](ctx context.Context, m *setMerger, s subject[T]) (*T, error) {
+	file, err := json.Marshal(s.file)
+	if err != nil {
+		return nil, fmt.Errorf("encode the %s: %w", s.name(), err)
+	}
+	e := entry{Record: m.findRecord(s.name()), owner: s.owner, version: s.version, file: string(file)}
+	defer func() { m.entries = append(m.entries, e) }()
+	if s.cluster != nil {
+		if isEqual, err := s.rules.Equal(*s.cluster, s.file); err != nil || isEqual {
+			return &s.file, err
+		}
+	}
+	o, err := readObject(ctx, m.Histories, s, &e)
+	if err != nil {
+		return nil, fmt.Errorf("read the history of the %s: %w", s.name(), err)
+	}
+	isMerged := m.Merge || e.IsExported
+	merged, err := s.rules.Merge(o, Side(m.Prefer))
+	if err != nil {
+		return nil, fmt.Errorf("merge the %s: %w", s.name(), err)
+	}
+	for _, d := range merged.Divergences {
+		out := wire.Divergence{Object: s.name(), Part: d.Part, Cluster: d.Cluster, File: d.File, Author: d.Author, Reason: d.Reason, At: d.At.UTC()}
+		switch {
+		case !isMerged, d.IsConflict && Side(m.Prefer) == PreferFile:
+			m.Replaced[s.name()] = append(m.Replaced[s.name()], out)
+		case d.IsConflict && m.Prefer == "":
+			m.Conflicts = append(m.Conflicts, out)
+		default:
+			m.Kept = append(m.Kept, out)
+		}
+	}
+	if !isMerged {
+		return &s.file, nil
+	}
+	return merged.Definition, nil
+}
+
+// readObject collects the states of s. If the waiting definition of e has taken effect, it becomes the base.
+func readObject[T any](ctx context.Context, histories Histories, s subject[T], e *entry) (o Object[T], _ error) {
+	h, err := histories.ReadHistory(ctx, s.kind, s.key)
+	if err != nil {
+		return o, err
+	}
+	if n := len(h.Versions); n > 0 {
+		e.version = cmp.Or(e.version, h.Versions[n-1].Number)
+	}
+	read := func() (Object[T], error) {
+		base, err := decodeRecord[T](e.Applied)
+		o := Object[T]{File: s.file, Base: base, Cluster: s.cluster, Deletion: h.Deletion}
+		for _, v := range h.Versions[max(0, len(h.Versions)-maxVersions):] {
+			definition, _ := v.Definition.(T)
+			if s.convert != nil {
+				definition = s.convert(v.Definition, base)
+			}
+			o.History = append(o.History, Version[T]{Change: v.Change, Number: v.Number, Definition: definition})
+		}
+		if s.adjust != nil {
+			s.adjust(&o)
+		}
+		return o, err
+	}
+	if o, err = read(); err != nil || e.Waiting == "" {
+		return o, err
+	}
+	waiting, err := decodeRecord[T](e.Waiting)
+	if err != nil {
+		return o, err
+	}
+	later := slices.DeleteFunc(slices.Clone(o.History), func(v Version[T]) bool { return v.Number <= e.WaitingVersion })
+	if tookEffect, err := s.rules.TookEffect(o.Base, *waiting, later); err != nil || !tookEffect {
+		return o, err
+	}
+	e.Applied, e.Waiting, e.WaitingVersion = e.Waiting, "", 0
+	return read()
+}
