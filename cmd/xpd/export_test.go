@@ -4,6 +4,9 @@ import (
 	"io/fs"
 	"maps"
 	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
 	"os"
 	"path/filepath"
 	"reflect"
@@ -14,6 +17,7 @@ import (
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/client/manifest"
 	"github.com/xpd-platform/xpd/cmd/xpd/internal/command"
+	"github.com/xpd-platform/xpd/internal/testkit"
 )
 
 // TestExport_roundTrip promotes every field of every kind of definition from one database to another.
@@ -204,4 +208,41 @@ func readExport(t *testing.T, dir string) map[string]string {
 		t.Fatal(err)
 	}
 	return files
+}
+
+func TestApply_mergesExportedFiles(t *testing.T) {
+	t.Parallel()
+	staging, production, dir := newRealShop(t), newRealShop(t), t.TempDir()
+	staging.applyText("flags: [{key: chat, default: false, rules: [{value: true, percent: 50}]}]")
+	staging.xpd("export " + dir)
+	production.xpd("apply --yes -f " + dir)
+	production.xpd("flag rollout chat 0 --reason errors")
+	production.xpd("apply --dry-run -f "+dir, "kept: flag chat: rule 1: changed here by 127.0.0.1 at", "(errors)", "no changes")
+
+	staging.xpd("flag rollout chat 80")
+	staging.xpd("export " + dir)
+	apply := func(server string, args ...string) (string, error) {
+		var out strings.Builder
+		err := run(t.Context(), append([]string{"apply", "--yes", "-f", dir, "--server", server}, args...), command.Streams{In: nil, Out: &out, Err: &out})
+		return out.String(), err
+	}
+	if out, err := apply(production.URL); err == nil || !strings.Contains(out, "conflict: flag chat: rule 1") || !strings.Contains(err.Error(), "--prefer file") {
+		t.Errorf("a conflict = %v\n%s", err, out)
+	}
+	production.xpd("apply --yes --prefer file -f "+dir, "warning: replaces: rule 1", "done: change flag chat")
+
+	// An older node lacks the route.
+	proxy := httputil.NewSingleHostReverseProxy(testkit.Must(url.Parse(production.URL))(t))
+	older := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		r.URL.Path = strings.Replace(r.URL.Path, "/apply", "/unknown", 1)
+		proxy.ServeHTTP(w, r)
+	}))
+	defer older.Close()
+	production.xpd("flag rollout chat 0")
+	if _, err := apply(older.URL, "--merge"); err == nil || !strings.Contains(err.Error(), "cannot merge") {
+		t.Errorf("--merge on an older node = %v", err)
+	}
+	if out, err := apply(older.URL); err != nil || !strings.Contains(out, "the files replace the cluster's own changes") || !strings.Contains(out, "done: change flag chat") {
+		t.Errorf("an older node = %v\n%s", err, out)
+	}
 }

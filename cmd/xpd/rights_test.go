@@ -65,19 +65,19 @@ func TestChangeRequest_fileEditsTheSegmentOfAGuardedFlag(t *testing.T) {
 	edited := write("flags.yaml", strings.Replace(file, "gold", "free", 1))
 	says("eva", "apply --dry-run -f "+edited, `(?s)impact: chat changes.*warning: approval`)
 	says("max", "change-request list", "no change request")
-	says("eva", "apply --yes -f "+edited, `(?s)xpd change-request approve 1\nwaiting for approval: change segment vip\n$`)
-	says("max", "change-request reject 1 --reason early", "rejected change request 1")
-	says("eva", "apply --yes -f "+edited, `xpd change-request approve 2`)
-	says("max", "change-request list --all", `(?s)change request 2 for the segment vip.*free.*impact: chat changes.*rejected by max: early`)
-	says("max", "change-request approve 2", "approved change request 2")
+	id := says("eva", "apply --yes -f "+edited, `(?s)xpd change-request approve (\d+)\nwaiting for approval: change segment vip\n$`)
+	says("max", "change-request reject "+id+" --reason early", "rejected change request "+id)
+	id = says("eva", "apply --yes -f "+edited, `xpd change-request approve (\d+)`)
+	says("max", "change-request list --all", `(?s)change request `+id+` for the segment vip.*free.*impact: chat changes.*rejected by max: early`)
+	says("max", "change-request approve "+id, "approved change request "+id)
 	says("eva", "apply --dry-run -f "+edited, "no changes")
 
 	// The steps after a change request are taken, unless they depend on the waiting change.
 	more := write("more.yaml", file+`layers: [{key: page, unit_type: user}]
 experiments: [{key: page, layer: page, eligible: segment('vip'), treatments: [{key: old, control: true, weight: 1}, {key: new, weight: 1}]}]
 `)
-	says("eva", "apply --yes -f "+more, `(?s)waiting for approval: change segment vip\ndone: create layer page\ndeferred: create experiment page\nfailed`)
-	says("max", "change-request approve 3", "approved")
+	id = says("eva", "apply --yes -f "+more, `(?s)approve (\d+)\nwaiting for approval: change segment vip\ndone: create layer page\ndeferred: create experiment page\nfailed`)
+	says("max", "change-request approve "+id, "approved")
 	says("eva", "apply --yes -f "+more, "done: create experiment page\n$")
 }
 

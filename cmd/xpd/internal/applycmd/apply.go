@@ -1,10 +1,13 @@
 package applycmd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/xpd-platform/xpd/client/manifest"
@@ -14,6 +17,8 @@ import (
 	"github.com/xpd-platform/xpd/cmd/xpd/internal/display"
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/experiment/targeting"
+	"github.com/xpd-platform/xpd/experiment/wire"
+	"github.com/xpd-platform/xpd/internal/words"
 )
 
 // Validate checks definition files without contacting a cluster.
@@ -51,14 +56,16 @@ type Apply struct {
 	JSON    bool          `help:"Print the result as JSON, and never prompt."`
 	Timeout time.Duration `default:"5m" placeholder:"DURATION" help:"Maximum time to wait."`
 
+	Merge  bool   `help:"Keep what has changed only in the cluster since the last apply. This is the default for exported files."`
+	Prefer string `enum:",file,cluster" default:"" placeholder:"SIDE" help:"Resolve the conflicts of a merge: file or cluster. Changes that do not conflict are merged as usual."`
+
 	AcceptBias bool   `help:"Allow changes that make new units incomparable with earlier units. Every report then shows a warning."`
 	Reason     string `placeholder:"TEXT" help:"Reason for the change, recorded in the version history of each changed object."`
 
 	clientflags.Flags `envprefix:"XPD_"`
 }
 
-// Run shows the planned steps, asks for confirmation and applies them. A failure does not revert earlier steps, and
-// repeating the command continues with the remaining steps.
+// Run shows the planned steps, asks for confirmation and applies the steps as one change.
 func (c *Apply) Run(ctx context.Context, s command.Streams) error {
 	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
 	defer cancel()
@@ -74,66 +81,101 @@ func (c *Apply) Run(ctx context.Context, s command.Streams) error {
 	if err != nil {
 		return err
 	}
-	steps, err := manifest.Plan(ctx, service, want)
-	if err != nil {
-		return conn.Explain(err)
+	change, err := manifest.Preview(ctx, service, want, manifest.Options{Merge: c.Merge, Prefer: c.Prefer})
+	if errors.Is(err, manifest.ErrOlderCluster) {
+		err = c.applyToOlderCluster(ctx, s, service, want)
+	} else if err == nil {
+		err = c.applyChange(ctx, s, change)
 	}
-	if err := c.printPlan(s, steps); err != nil {
+	return conn.Explain(err)
+}
+
+func (c *Apply) applyChange(ctx context.Context, s command.Streams, change manifest.Change) error {
+	if len(change.Conflicts) > 0 {
+		printDivergences(s.Err, "conflict:", change.Conflicts)
+		return fmt.Errorf("nothing was changed, because the files have %s with changes made in this cluster: "+
+			"add --prefer cluster to keep these changes, or --prefer file to replace them", words.CountNoun(len(change.Conflicts), "conflict"))
+	}
+	if err := c.printPlan(s, change); err != nil {
 		return err
 	}
+	if err := c.confirm(s, len(change.Steps)); err != nil || c.DryRun {
+		return err
+	}
+	result, err := change.Apply(ctx)
+	if err != nil {
+		return err
+	}
+	for i, step := range result.Steps {
+		if deferral := c.printOutcome(s, step, change.Steps[i].Warnings); err == nil {
+			err = deferral
+		}
+	}
+	return err
+}
+
+// confirm returns an error unless the steps may be applied, or there are none.
+func (c *Apply) confirm(s command.Streams, steps int) error {
 	switch {
-	case len(steps) == 0:
+	case steps == 0:
 		return nil
 	case c.DryRun:
 		return command.ExitError{Code: command.ExitChanges}
 	case !c.Yes && !c.JSON && !command.Confirm(s, "Apply these changes?"):
 		return errors.New("not confirmed: nothing was changed")
 	}
-	return c.applySteps(ctx, s, steps, conn.Explain)
+	return nil
 }
 
-// applySteps takes the steps and prints their outcomes. A step that waits for approval is no error, but a step that was not taken is.
-func (c *Apply) applySteps(ctx context.Context, s command.Streams, steps []manifest.Step, explain func(error) error) (err error) {
-	labels := map[manifest.Outcome]string{
-		manifest.Applied: "done:", manifest.Waiting: "waiting for approval:", manifest.Deferred: "deferred:", manifest.Failed: "failed:",
+// printOutcome prints what became of a step whose plan had the given warnings. A step that waits for approval is no error, but a step
+// that was not taken is.
+func (c *Apply) printOutcome(s command.Streams, step wire.ApplyStep, planned []string) error {
+	for _, w := range step.Warnings {
+		if c.JSON || !slices.Contains(planned, w) { // The text output has already shown the plan's warnings.
+			fmt.Fprintf(s.Err, "warning: %s: %s\n", step.What, output.OneLine(w))
+		}
 	}
-	manifest.Apply(ctx, steps, func(step manifest.Step, result manifest.Result) {
-		if result.Outcome == manifest.Failed {
-			err = fmt.Errorf("%s: %w", step.What, explain(result.Err))
-			return
-		}
-		if result.Outcome == manifest.Deferred && err == nil {
-			err = fmt.Errorf("%s: the step was deferred, because it depends on a change that is waiting for approval: "+
-				"run the command again after the approval", step.What)
-		}
-		for _, w := range result.Warnings {
-			if c.JSON || !slices.Contains(step.Warnings, w) { // The text output has already shown the plan's warnings.
-				fmt.Fprintf(s.Err, "warning: %s: %s\n", step.What, w)
-			}
-		}
-		if !c.JSON {
-			fmt.Fprintln(s.Out, labels[result.Outcome], step.What)
-		}
-	})
-	return err
+	if !c.JSON {
+		labels := map[string]string{wire.StepApplied: "done:", wire.StepWaiting: "waiting for approval:", wire.StepDeferred: "deferred:"}
+		fmt.Fprintln(s.Out, labels[step.Outcome], step.What)
+	}
+	if step.Outcome == wire.StepDeferred {
+		reason := cmp.Or(strings.TrimPrefix(strings.Join(step.Warnings, "; "), "approval: "), "the step depends on a change that is waiting for approval")
+		return fmt.Errorf("%s was deferred, so run the command again after the approval: %s", step.What, reason)
+	}
+	return nil
 }
 
-func (c *Apply) printPlan(s command.Streams, steps []manifest.Step) error {
+func (c *Apply) printPlan(s command.Streams, change manifest.Change) error {
 	if c.JSON {
-		return output.JSON(s.Out, append([]manifest.Step{}, steps...))
+		printDivergences(s.Err, "kept:", change.Kept)
+		return output.JSON(s.Out, append([]wire.ApplyStep{}, change.Steps...))
 	}
-	if len(steps) == 0 {
+	printDivergences(s.Out, "kept:", change.Kept)
+	if len(change.Steps) == 0 && len(change.Kept) == 0 {
 		fmt.Fprintln(s.Out, "no changes: the cluster already matches the files")
+	} else if len(change.Steps) == 0 {
+		fmt.Fprintln(s.Out, "no changes: the cluster already matches the files, apart from its own changes above")
 	}
-	for _, step := range steps {
+	for _, step := range change.Steps {
 		fmt.Fprintln(s.Out, step.What)
 		for _, line := range step.Changes {
 			fmt.Fprintln(s.Out, "   ", line)
 		}
 		display.PrintImpact(s.Out, "    ", step.Impact)
 		for _, w := range step.Warnings {
-			fmt.Fprintln(s.Out, "    warning:", w)
+			fmt.Fprintln(s.Out, "    warning:", output.OneLine(w))
 		}
 	}
+	if combined := change.CombinedImpact(); len(combined.Flags) > 0 {
+		fmt.Fprintln(s.Out, "all steps together")
+		display.PrintImpact(s.Out, "    ", combined)
+	}
 	return nil
+}
+
+func printDivergences(w io.Writer, label string, divergences []wire.Divergence) {
+	for _, d := range divergences {
+		fmt.Fprintln(w, label, output.OneLine(d.Object+": "+d.Describe()))
+	}
 }

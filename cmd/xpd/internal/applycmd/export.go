@@ -9,7 +9,7 @@ import (
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/cmd/internal/output"
 	"github.com/xpd-platform/xpd/cmd/xpd/internal/command"
-	"github.com/xpd-platform/xpd/cmd/xpd/internal/definitions"
+	"github.com/xpd-platform/xpd/internal/definitions"
 	"github.com/xpd-platform/xpd/internal/words"
 )
 

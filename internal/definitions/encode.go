@@ -14,9 +14,6 @@ import (
 	"github.com/xpd-platform/xpd/internal/yamlfile"
 )
 
-// marker starts each file that an export may replace or delete. Users commit these files, so the text must not change.
-const marker = "# Written by xpd export."
-
 // encodeFiles returns the files of the objects that are not skipped, by relative path.
 func encodeFiles(objects []*object) (map[string][]byte, error) {
 	spellings := map[string]int{}
@@ -60,7 +57,7 @@ func encodeObject(o *object) ([]byte, error) {
 			}
 		}
 	}
-	text := bytes.NewBufferString(marker + " Remove this line to maintain the file by hand.\n")
+	text := bytes.NewBufferString(manifest.ExportMarker + " Remove this line to maintain the file by hand.\n")
 	err = yamlfile.Write(text, file)
 	return text.Bytes(), err
 }

@@ -46,8 +46,20 @@ func Export(ctx context.Context, c *client.Client, o Options) (Result, error) {
 	if len(objects) == 0 { // An export from the wrong cluster would delete every file.
 		return Result{}, errors.New("the cluster has no definitions, so no file was changed: check --server")
 	}
-	if err := selectObjects(objects, o.Include, dir.manual); err != nil {
+	files, result, err := encodeSelected(objects, o.Include, dir.manual)
+	if err != nil {
 		return Result{}, err
+	}
+	if result.Changes, err = dir.planChanges(files); err != nil || o.DryRun {
+		return result, err
+	}
+	return result, dir.applyChanges(result.Changes, files)
+}
+
+// encodeSelected returns the files of the objects that selectObjects does not skip, and the notes about all objects.
+func encodeSelected(objects []*object, include []string, manual map[objectID]string) (map[string][]byte, Result, error) {
+	if err := selectObjects(objects, include, manual); err != nil {
+		return nil, Result{}, err
 	}
 	result := Result{Skipped: []Note{}, Warnings: []Note{}}
 	for _, object := range objects {
@@ -60,14 +72,8 @@ func Export(ctx context.Context, c *client.Client, o Options) (Result, error) {
 		}
 	}
 	files, err := encodeFiles(objects)
-	if err != nil {
-		return Result{}, err
-	}
 	result.Exported = len(files)
-	if result.Changes, err = dir.planChanges(files); err != nil || o.DryRun {
-		return result, err
-	}
-	return result, dir.applyChanges(result.Changes, files)
+	return files, result, err
 }
 
 // fetchObjects reads all definitions. It reads each kind before the kinds that it refers to, so an object that is created during

@@ -75,7 +75,7 @@ func convertFlag(f experiment.FlagStatus, states map[string]experiment.State) *o
 		case slices.Contains(f.SkippedRules, i+1):
 			o.skip = fmt.Sprintf("rule %d is switched off with the experiment %s, but would be live on another cluster", i+1, r.Experiment)
 		case r.Experiment != "" && !r.IsExperiment():
-			o.warnf("rule %d ships a treatment of the experiment %s on every cluster", i+1, r.Experiment)
+			o.warnf("rule %d ships a treatment of the experiment %s, except on a cluster where that experiment has started", i+1, r.Experiment)
 		}
 		if len(r.Schedule) > 0 {
 			o.warnf("rule %d has a schedule, whose past steps apply at once: %s", i+1, r.DescribePercentages())

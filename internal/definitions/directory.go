@@ -53,7 +53,7 @@ func (d directory) readFile(file string) error {
 	}
 	// A file with the marker in another place is a user's copy, or belongs to an export into a subdirectory.
 	isParent := func(kind string) bool { return filepath.Dir(path) == kind+"s" }
-	if bytes.HasPrefix(text, []byte(marker)) && slices.ContainsFunc(slices.Collect(maps.Keys(listKeys(manifest.Set{}))), isParent) {
+	if bytes.HasPrefix(text, []byte(manifest.ExportMarker)) && slices.ContainsFunc(slices.Collect(maps.Keys(listKeys(manifest.Set{}))), isParent) {
 		d.exported[path] = text
 		return nil
 	}
