@@ -20,7 +20,7 @@ var errNoConsent = errors.New("the user has not accepted the bias")
 // accepted. Pass the resulting error to AskForConsent.
 func RequireConsent(v *web.Visit, call web.PreviewedCall) web.PreviewedCall {
 	return func(ctx context.Context) (any, error) {
-		if note := experiment.NoteOf(ctx); !note.DryRun && isBiasing(*note.Impact) && v.Posted("accept_bias") == "" {
+		if note := experiment.NoteOf(ctx); !note.DryRun && IsBiasing(*note.Impact) && v.Posted("accept_bias") == "" {
 			return nil, errNoConsent
 		}
 		return call(ctx)
@@ -33,12 +33,13 @@ func AskForConsent(impact experiment.Impact, err error) (consent *BiasConsent, _
 	if errors.Is(err, errNoConsent) {
 		return &BiasConsent{IsMissing: true}, nil
 	}
-	if isBiasing(impact) {
+	if IsBiasing(impact) {
 		consent = &BiasConsent{}
 	}
 	return consent, err
 }
 
-func isBiasing(impact experiment.Impact) bool {
+// IsBiasing reports whether a change of flags biases a running experiment.
+func IsBiasing(impact experiment.Impact) bool {
 	return slices.ContainsFunc(impact.Flags, func(f experiment.FlagImpact) bool { return len(f.Biases) > 0 })
 }

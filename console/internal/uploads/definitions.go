@@ -3,8 +3,10 @@ package uploads
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io"
+	"mime"
+	"mime/multipart"
+	"path"
 	"slices"
 	"strings"
 	"unicode/utf8"
@@ -16,40 +18,26 @@ import (
 	"github.com/xpd-platform/xpd/console/internal/forms"
 	"github.com/xpd-platform/xpd/console/internal/web"
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/experiment/wire"
 	"github.com/xpd-platform/xpd/internal/access"
+	"github.com/xpd-platform/xpd/internal/definitions"
 )
 
 // maxDefinitionsBytes limits the size of the text, which the page renders again.
-const maxDefinitionsBytes = 64 << 10
+const maxDefinitionsBytes = 2 << 20
 
 // definitionsPage is the browser version of xpd apply, which creates and updates definitions from a YAML text.
 type definitionsPage struct {
 	forms.Errors
+	manifest.Options
 
 	Text, Reason string   // the YAML text, and the reason for the change
 	AcceptBias   bool     // apply the steps even if they bias results
-	Bias         bool     // a step was refused because it would bias results
+	Bias         bool     // a step biases results
 	Lines        []string // further errors in Text
 
-	Planned bool          // the page shows a preview of Steps, and nothing was applied
-	Steps   []plannedStep // the changes that make the stored definitions match Text
-	Done    []string      // the descriptions of the applied steps
-	Waiting []string      // the descriptions of the steps that wait for approval
-
-	Deferred []string // the descriptions of the steps that were not taken, because they depend on a waiting step
-}
-
-// plannedStep is a step with the flags that it affects.
-type plannedStep struct {
-	manifest.Step
-
-	Affected *changeview.ImpactView
-	Cautions []string
-}
-
-// AffectsFlags reports whether a step changes the value of a flag for any unit.
-func (p *definitionsPage) AffectsFlags() bool {
-	return slices.ContainsFunc(p.Steps, func(s plannedStep) bool { return s.Affected.AffectsUnits() })
+	Comparison *comparison         // the preview; nil once the change is applied
+	Outcomes   map[string][]string // the descriptions of the steps that were taken, by outcome
 }
 
 func uploadDefinitions(v *web.Visit) error {
@@ -57,7 +45,8 @@ func uploadDefinitions(v *web.Visit) error {
 		return web.MissingRoleError("experimenter")
 	}
 	p := &definitionsPage{
-		Errors: forms.NewErrors(), Text: strings.ReplaceAll(v.Request.PostFormValue("text"), "\r\n", "\n"), Reason: v.Posted("reason"), AcceptBias: v.Request.PostForm.Has("accept_bias"),
+		Errors: forms.NewErrors(), Options: manifest.Options{Merge: v.Request.PostForm.Has("merge"), Prefer: v.Posted("prefer")},
+		Text: strings.ReplaceAll(v.Request.PostFormValue("text"), "\r\n", "\n"), Reason: v.Posted("reason"), AcceptBias: v.Request.PostForm.Has("accept_bias"),
 	}
 	if v.IsPost() {
 		if err := p.previewOrApply(v); err != nil {
@@ -67,18 +56,53 @@ func uploadDefinitions(v *web.Visit) error {
 	return v.Show(p.Status(), "definitions", "Upload definitions", p)
 }
 
-// parseInput parses the uploaded file, or else the text in the form.
-func (p *definitionsPage) parseInput(v *web.Visit) (manifest.Set, error) {
-	if file, _, err := v.Request.FormFile("file"); err == nil {
+// downloadDefinitions sends what xpd export would write, as one file.
+func downloadDefinitions(v *web.Visit) error {
+	text, err := definitions.ExportFile(v.Ctx, v.API)
+	if err != nil {
+		return err
+	}
+	v.Writer.Header().Set("Content-Type", "application/yaml")
+	v.Writer.Header().Set("Content-Disposition", mime.FormatMediaType("attachment", map[string]string{"filename": "definitions.yaml"}))
+	_, _ = v.Writer.Write(text) // a write fails only if the client has disconnected
+	return nil
+}
+
+// readUploads joins the uploaded files, as the documents of one text. Of a directory, it reads the files that xpd apply would read.
+func readUploads(form *multipart.Form) (text string, hasFiles bool, _ error) {
+	if form == nil {
+		return "", false, nil
+	}
+	isOther := func(f *multipart.FileHeader) bool {
+		return !slices.Contains([]string{".yaml", ".yml", ".json"}, path.Ext(f.Filename))
+	}
+	var documents []string
+	for _, header := range slices.Concat(form.File["file"], slices.DeleteFunc(slices.Clone(form.File["directory"]), isOther)) {
+		file, err := header.Open()
+		if err != nil {
+			return "", false, err
+		}
 		content, err := io.ReadAll(io.LimitReader(file, maxDefinitionsBytes+1))
 		if err := errors.Join(err, file.Close()); err != nil {
-			return manifest.Set{}, err
+			return "", false, err
 		}
-		p.Text = strings.ReplaceAll(strings.TrimPrefix(string(content), "\ufeff"), "\r\n", "\n")
+		documents = append(documents, strings.ReplaceAll(strings.TrimPrefix(string(content), "\ufeff"), "\r\n", "\n"))
+	}
+	return strings.Join(documents, "\n---\n"), len(form.File["file"])+len(form.File["directory"]) > 0, nil
+}
+
+// parseInput parses the uploaded files, or else the text in the form.
+func (p *definitionsPage) parseInput(v *web.Visit) (manifest.Set, error) {
+	text, hasFiles, err := readUploads(v.Request.MultipartForm)
+	if err != nil {
+		return manifest.Set{}, err
+	}
+	if hasFiles { // Decisions about the earlier text do not carry over.
+		p.Text, p.Prefer, p.AcceptBias = text, "", false
 	}
 	switch {
 	case len(p.Text) > maxDefinitionsBytes:
-		p.Text, p.Problems["text"] = "", "The text is larger than 64 kB. Split it, or use xpd apply."
+		p.Text, p.Problems["text"] = "", "The text is larger than 2 MB. Split it, or use xpd apply."
 	case !utf8.ValidString(p.Text):
 		p.Text, p.Problems["text"] = "", "The file is not UTF-8 text. To import a table of orders or events, use “Upload data”."
 	case strings.TrimSpace(p.Text) == "":
@@ -103,47 +127,48 @@ func (p *definitionsPage) previewOrApply(v *web.Visit) error {
 		return err
 	}
 	ctx := experiment.WithNote(v.Ctx, experiment.Note{Reason: p.Reason, AcceptBias: p.AcceptBias})
-	steps, err := manifest.Plan(ctx, v.API, want)
+	change, err := manifest.Preview(ctx, v.API, want, p.Options)
 	if err != nil {
 		return p.addFailure(v, err)
 	}
-	for _, step := range steps {
-		p.Steps = append(p.Steps, plannedStep{step, changeview.DescribeImpactIfRelevant(v, step.Impact, false), slices.DeleteFunc(slices.Clone(step.Warnings), changeview.IsImpactWarning)})
+	p.Comparison = newComparison(v, change)
+	p.Bias = slices.ContainsFunc(change.Steps, func(step wire.ApplyStep) bool { return changeview.IsBiasing(step.Impact) })
+	isConfirmed := v.ConfirmPreview(v.Posted("do") == "apply", p.Text, change.Digest)
+	switch {
+	case len(change.Conflicts) > 0:
+	case len(change.Steps) == 0 && p.Prefer == "": // The cluster only records the base of the next merge.
+		_, err = change.Apply(ctx)
+	case isConfirmed && p.Bias && !p.AcceptBias:
+		p.General = append(p.General, "Nothing was changed, because a step biases a running experiment. Accept the bias, or change the files.")
+	case isConfirmed:
+		err = p.apply(ctx, change)
 	}
-	if p.Planned = !v.ConfirmPreview(v.Posted("do") == "apply", p.Text, steps); p.Planned {
-		return nil
-	}
-	return p.applySteps(ctx, v, steps)
+	return p.addFailure(v, err)
 }
 
-// applySteps takes the steps in order, until one fails.
-func (p *definitionsPage) applySteps(ctx context.Context, v *web.Visit, steps []manifest.Step) (err error) {
-	manifest.Apply(ctx, steps, func(step manifest.Step, result manifest.Result) {
-		switch result.Outcome {
-		case manifest.Applied:
-			p.Done = append(p.Done, step.What)
-		case manifest.Waiting:
-			p.Waiting = append(p.Waiting, step.What)
-		case manifest.Deferred:
-			p.Deferred = append(p.Deferred, step.What)
-		case manifest.Failed:
-			err = p.addFailure(v, fmt.Errorf("%s: %w", step.What, result.Err))
-		}
-	})
-	return err
-}
-
-// addFailure shows why a step failed. If the request has ended and nothing was applied, it returns err instead.
-func (p *definitionsPage) addFailure(v *web.Visit, err error) error {
-	if v.Ctx.Err() != nil && len(p.Done)+len(p.Waiting) == 0 {
+func (p *definitionsPage) apply(ctx context.Context, change manifest.Change) error {
+	result, err := change.Apply(ctx)
+	if p.Comparison = nil; err != nil {
 		return err
 	}
-	text := err.Error()
-	if problem, ok := web.AsProblem(err); ok {
-		p.Bias = problem.Type == client.ProblemBias
-		detail := strings.TrimSuffix(problem.Detail, ". To make the change anyway, set accept_bias=1")
-		text = strings.Replace(text, problem.Error(), strings.TrimPrefix(problem.Field+": "+detail, ": "), 1)
+	p.Outcomes = map[string][]string{}
+	for _, step := range result.Steps {
+		p.Outcomes[step.Outcome] = append(p.Outcomes[step.Outcome], step.What)
 	}
-	p.General = append(p.General, display.Sentence(text))
+	if len(result.Steps) == 0 {
+		p.Outcomes[wire.StepApplied] = []string{"keep this environment's changes"}
+	}
+	return nil
+}
+
+// addFailure shows why the cluster has refused the definitions. It returns any other error.
+func (p *definitionsPage) addFailure(v *web.Visit, err error) error {
+	problem, ok := web.AsProblem(err)
+	if !ok || v.Ctx.Err() != nil {
+		return err
+	}
+	p.Bias = p.Bias || problem.Type == client.ProblemBias
+	detail := strings.TrimSuffix(problem.Detail, ". To make the change anyway, set accept_bias=1")
+	p.General = append(p.General, display.Sentence(strings.TrimPrefix(problem.Field+": "+detail, ": ")))
 	return nil
 }

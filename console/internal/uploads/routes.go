@@ -12,6 +12,7 @@ func Routes(files *uploadstore.Store) map[string]web.Handler {
 		"GET upload":              uploadstore.WithStore(files, serveUpload),
 		"POST upload":             uploadstore.WithUpload(uploadstore.WithStore(files, serveUpload)),
 		"GET upload/rejects":      uploadstore.WithStore(files, serveRejects),
+		"GET definitions.yaml":    downloadDefinitions,
 		"GET upload/definitions":  uploadDefinitions,
 		"POST upload/definitions": uploadstore.WithUpload(uploadDefinitions),
 	}

@@ -70,7 +70,7 @@ func navSections() []navSection {
 		}},
 		{"Settings", []navPage{
 			{"domains", "Domains, holdouts and approvals", readers, "experiments/layers.md", []string{"new-domain"}},
-			{"upload/definitions", "Upload definitions", []access.Role{access.RoleExperimenter, access.RoleOwner}, "experiments/creating.md", nil},
+			{"upload/definitions", "Upload definitions", []access.Role{access.RoleExperimenter, access.RoleOwner}, "experiments/environments.md", nil},
 			{"access", "Tokens", admins, "operations/tokens.md", nil},
 			{"access/people", "Console users", admins, "operations/tokens.md#tokens-and-users-stored-in-the-cluster", nil},
 		}},
