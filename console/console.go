@@ -23,6 +23,7 @@ import (
 	"github.com/xpd-platform/xpd/console/internal/experimentlist"
 	"github.com/xpd-platform/xpd/console/internal/experimentpage"
 	"github.com/xpd-platform/xpd/console/internal/flags"
+	"github.com/xpd-platform/xpd/console/internal/inbox"
 	"github.com/xpd-platform/xpd/console/internal/library"
 	"github.com/xpd-platform/xpd/console/internal/lifecycle"
 	"github.com/xpd-platform/xpd/console/internal/pipelines"
@@ -73,6 +74,7 @@ func featureRoutes() []map[string]web.Handler {
 		experimentlist.Routes(),
 		samplesize.Routes(),
 		flags.Routes(),
+		inbox.Routes(),
 		library.Routes(uploaded),
 		uploads.Routes(uploaded),
 		customers.Routes(),

@@ -40,7 +40,7 @@ func TestList_filters(t *testing.T) {
 	owner := "owner=" + url.QueryEscape("R&D")
 	for query, want := range map[string]string{
 		"experiments": "a b c", "experiments?" + owner: "a c", "experiments?tag=mobile": "a b", "experiments?tag=mobile&" + owner: "a", "experiments?q=checkout": "a",
-		"experiments?state=draft&" + owner: "c", "experiments?state=paused": "b", "experiments?tag=none": "", "experiments?approval=mine": "", "overview": "a b",
+		"experiments?state=draft&" + owner: "c", "experiments?state=paused": "b", "experiments?tag=none": "", "overview": "a b",
 	} {
 		if got := s.listExperimentKeys("/console/" + query); got != want {
 			t.Errorf("%s lists %q, want %q", query, got, want)
@@ -64,7 +64,7 @@ func TestNavigation_showsWhatTheRoleCanUse(t *testing.T) {
 	t.Parallel()
 	s := newGuardedShop(t)
 	for role, want := range map[string]string{
-		"viewer": "experiments flags metrics segments setup domains", "experimenter": "experiments flags metrics customers setup domains",
+		"viewer": "experiments flags metrics segments setup domains approvals", "experimenter": "experiments flags metrics customers setup domains approvals",
 	} {
 		paths := navigationPaths(s.signInAs(t, role).get("/console/experiments/mine").Body.String())
 		if got := strings.ReplaceAll(strings.Join(paths, " "), "/console/", ""); got != want {

@@ -200,7 +200,7 @@ func TestGuardedFlag_pagesSayWhatWaitsForApproval(t *testing.T) {
 	checkShows(t, approver.resubmitForm(chatPage, approver.get(chatPage), press("roll-back:0")), "discards the pending proposal by token-2")
 
 	w = author.resubmitForm(segment, author.get(segment), url.Values{"do": {"save"}, "rule": {"true"}})
-	if location := w.Header().Get("Location"); !strings.HasPrefix(location, "/console/change-requests") {
+	if location := w.Header().Get("Location"); !strings.HasPrefix(location, "/console/approvals") {
 		t.Errorf("status %d, redirect to %q", w.Code, location)
 	}
 	checkShows(t, author.get(segment), "is waiting for approval", "Proposal replaced")

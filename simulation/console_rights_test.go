@@ -108,7 +108,7 @@ func checkPermissions(tab context.Context, t *testing.T, _ *localcluster.Cluster
 		press("Save roles"), see("The change was saved and takes effect"), see("ann@shop.example"), c.check("people"))
 
 	c.signIn(owner, "experiments", "waiting for your approval")
-	c.do(press("Waiting for my approval 1"), holds(`document.querySelectorAll("tbody tr").length === 1`), c.check("inbox"), press("dearer"),
+	c.do(press("Approvals 1 waiting for you"), holds(`document.querySelectorAll("article").length === 1`), c.check("inbox"), press("Open the experiment dearer"),
 		c.check("second-person"), fill("Review comment", "the price is right"), press("Approve version 1"), see("olga approved version 1"),
 		chromedp.Navigate(c.root+"experiments/dearer/steps/start"), see("requires another user's approval"),
 		chromedp.Navigate(c.root+"experiments/banner"), see("Owner: Marketing"))

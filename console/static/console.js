@@ -1,6 +1,6 @@
 "use strict";
 // The console works without this script. The script sends the browser's time zone to the server,
-// loads slow page parts, refreshes live parts, adds Copy buttons, and closes menus.
+// loads slow page parts and counters, refreshes live parts, adds Copy buttons, and closes menus.
 
 const page = document.documentElement;
 const zone = Intl.DateTimeFormat().resolvedOptions().timeZone;
@@ -59,6 +59,16 @@ async function loadSlowParts() {
     container.removeAttribute("data-load");
     const anchor = document.getElementById(location.hash.slice(1));
     if (container.contains(anchor)) anchor.scrollIntoView();
+  }
+}
+
+// loadCounter adds a count to a link of the navigation. It does not wait for the slow parts, and they do not wait for it.
+async function loadCounter(counter) {
+  try {
+    const response = await fetch(counter.dataset.counter, { redirect: "error" });
+    if (response.ok) counter.innerHTML = await response.text();
+  } catch {
+    // The link works without its count.
   }
 }
 
@@ -159,4 +169,5 @@ document.addEventListener("click", (event) => {
 
 addCopyButtons(document);
 loadSlowParts();
+document.querySelectorAll("[data-counter]").forEach(loadCounter);
 document.querySelectorAll("[data-follow]").forEach(autoRefresh);

@@ -23,22 +23,15 @@ type experimentFilter struct {
 	Query      string // the search text
 	State      string
 	Owner, Tag string
-	ToApprove  bool // only the experiments that wait for the viewer's approval
 }
 
 func filterOf(q url.Values) experimentFilter {
-	return experimentFilter{
-		Query: strings.TrimSpace(q.Get("q")), State: q.Get("state"), Owner: q.Get("owner"), Tag: q.Get("tag"), ToApprove: q.Get("approval") == "mine",
-	}
+	return experimentFilter{Query: strings.TrimSpace(q.Get("q")), State: q.Get("state"), Owner: q.Get("owner"), Tag: q.Get("tag")}
 }
 
 // URL returns the URL of the list with the filter, with the query parameters in pairs (name, value, …) replaced.
 func (f experimentFilter) URL(pairs ...string) string {
-	approval := ""
-	if f.ToApprove {
-		approval = "mine"
-	}
-	current := []string{"q", f.Query, "state", f.State, "owner", f.Owner, "tag", f.Tag, "approval", approval}
+	current := []string{"q", f.Query, "state", f.State, "owner", f.Owner, "tag", f.Tag}
 	return tables.WithParams(url.URL{Path: web.Root + "experiments"}, append(current, pairs...)...)
 }
 
@@ -46,9 +39,9 @@ func (f experimentFilter) URL(pairs ...string) string {
 func (f experimentFilter) Narrows() bool { return f != experimentFilter{State: f.State} }
 
 // matches reports whether e passes all filters except the state, which the tabs count separately.
-func (f experimentFilter) matches(e client.Experiment, wait approvalWait) bool {
+func (f experimentFilter) matches(e client.Experiment) bool {
 	switch {
-	case f.Owner != "" && e.Owner != f.Owner, f.Tag != "" && !e.HasTag(f.Tag), f.ToApprove && !wait.needsViewer():
+	case f.Owner != "" && e.Owner != f.Owner, f.Tag != "" && !e.HasTag(f.Tag):
 		return false
 	case f.Query == "":
 		return true

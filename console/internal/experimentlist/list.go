@@ -28,8 +28,6 @@ type experimentList struct {
 	Tabs   []tab
 	Owners []string // the choices of the owner filter
 	Tags   []string // the choices of the tag filter
-	// ToApprove is the number of experiments that wait for the viewer's approval.
-	ToApprove int
 
 	Shown  []experimentRow
 	Unseen int  // the number of rows after the first page, which are not rendered
@@ -50,6 +48,9 @@ type experimentRow struct {
 }
 
 func serveExperiments(v *web.Visit) error {
+	if v.Request.URL.Query().Get("approval") == "mine" { // The inbox has replaced this filter.
+		return v.Redirect(web.InboxURL)
+	}
 	return showExperimentList(v, filterOf(v.Request.URL.Query()))
 }
 
@@ -73,8 +74,8 @@ func showExperimentList(v *web.Visit, filter experimentFilter) error {
 	}
 	q := v.Request.URL.Query()
 	page := experimentList{Filter: filter, Any: len(experiments) > 0, File: q.Has(tables.DownloadParam)}
-	page.addChoices(experiments, waits)
-	experiments = slices.DeleteFunc(experiments, func(e client.Experiment) bool { return !filter.matches(e, waits[e.Key]) })
+	page.addChoices(experiments)
+	experiments = slices.DeleteFunc(experiments, func(e client.Experiment) bool { return !filter.matches(e) })
 	page.Tabs = stateTabs(experiments, filter.State)
 	experiments = slices.DeleteFunc(experiments, func(e client.Experiment) bool { return !inTab(e, filter.State) })
 	if err := page.addRows(ctx, v, experiments, waits); err != nil {
@@ -89,15 +90,12 @@ func showExperimentList(v *web.Visit, filter experimentFilter) error {
 }
 
 // addChoices collects the values that the filters offer.
-func (p *experimentList) addChoices(experiments []client.Experiment, waits map[string]approvalWait) {
+func (p *experimentList) addChoices(experiments []client.Experiment) {
 	owners, tags := map[string]bool{p.Filter.Owner: true}, map[string]bool{p.Filter.Tag: true}
 	for _, e := range experiments {
 		owners[e.Owner] = true
 		for _, tag := range e.Tags {
 			tags[tag] = true
-		}
-		if waits[e.Key].needsViewer() {
-			p.ToApprove++
 		}
 	}
 	delete(owners, "")
@@ -154,9 +152,6 @@ func compareUrgency(a, b summaryRow) int {
 	}
 	return cmp.Or(cmp.Compare(stateRank(a.State), stateRank(b.State)), cmp.Compare(rank(a), rank(b)), b.UpdatedAt.Compare(a.UpdatedAt))
 }
-
-// needsViewer reports whether the experiment waits for a review that the viewer may give.
-func (w approvalWait) needsViewer() bool { return w.ViewerMayApprove && !w.Rejected }
 
 func (w approvalWait) label() display.Label {
 	switch {

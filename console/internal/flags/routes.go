@@ -1,4 +1,4 @@
-// Package flags serves the pages that list and edit feature flags, and the page that reviews change requests.
+// Package flags serves the pages that list and edit feature flags.
 package flags
 
 import (
@@ -7,7 +7,7 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 )
 
-// Routes returns the routes for feature flags and change requests.
+// Routes returns the routes for feature flags.
 func Routes() map[string]web.Handler {
 	return map[string]web.Handler{
 		"GET flags":                listFlags,
@@ -17,7 +17,5 @@ func Routes() map[string]web.Handler {
 		"POST flags/{key}":         editFlag,
 		"GET flags/{key}/restore":  targetform.RestoreVersion(experiment.TargetFlag),
 		"POST flags/{key}/restore": targetform.RestoreVersion(experiment.TargetFlag),
-		"GET change-requests":      reviewChangeRequests,
-		"POST change-requests":     reviewChangeRequests,
 	}
 }

@@ -23,6 +23,7 @@ type Plan struct {
 	Arms    []plannedTreatment
 	Summary *Summary
 
+	Flags      ExperimentFlags
 	Exclusions []plannedExclusion
 }
 
@@ -60,8 +61,8 @@ func LoadPlan(ctx context.Context, v *web.Visit, d experiment.Definition, summar
 		}
 		p.Arms = append(p.Arms, arm)
 	}
-	flags, err := FetchExperimentFlags(ctx, v.API, client.Experiment{Definition: d})
-	for _, f := range flags {
+	p.Flags, err = FetchExperimentFlags(ctx, v.API, client.Experiment{Definition: d})
+	for _, f := range p.Flags {
 		for _, r := range f.ListExclusions(d.Key) {
 			p.Exclusions = append(p.Exclusions, plannedExclusion{r, f.Key})
 		}

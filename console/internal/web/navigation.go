@@ -42,10 +42,7 @@ func navSections() []navSection {
 			{"overview/lessons", "Last year", readers, "experiments/console-experiments.md#finding-an-experiment", nil},
 			{"power", "Sample size calculator", readers, "experiments/sample-size.md", nil},
 		}},
-		{"Flags", []navPage{
-			{"flags", "Flags", readers, "experiments/flags.md", []string{"new-flag"}},
-			{"change-requests", "Change requests", readers, "experiments/impact.md#change-requests", nil},
-		}},
+		{"Flags", []navPage{{"flags", "Flags", readers, "experiments/flags.md", []string{"new-flag"}}}},
 		{"Metrics", []navPage{
 			{"metrics", "Shared metrics", readers, "experiments/metrics.md", []string{"new-metric"}},
 			{"figures", "Time series", readers, "experiments/breakdowns.md#time-series", nil},
@@ -74,6 +71,8 @@ func navSections() []navSection {
 			{"access", "Tokens", admins, "operations/tokens.md", nil},
 			{"access/people", "Console users", admins, "operations/tokens.md#tokens-and-users-stored-in-the-cluster", nil},
 		}},
+		// This entry is last, so that its counter moves no other entry when it appears.
+		{"Approvals", []navPage{{"approvals", "Approvals", readers, consoleManual + "#approvals", []string{"change-requests"}}}},
 	}
 }
 
@@ -126,3 +125,8 @@ func navPageOf(sections []navSection, path string) navPage {
 
 // May reports whether the viewer has any of the given roles.
 func (f frame) May(roles ...access.Role) bool { return f.visit.May(roles...) }
+
+// MayApprove reports whether the viewer can approve anything. Without a sign-in, nobody can.
+func (f frame) MayApprove() bool {
+	return f.Who != "" && f.May(access.RoleExperimenter, access.RoleOwner)
+}

@@ -24,8 +24,11 @@ func IsNotFound(err error) bool {
 	return ok && p.Status == http.StatusNotFound
 }
 
+// InboxURL is the page that lists everything that waits for approval.
+const InboxURL = Root + "approvals"
+
 // ChangeRequestedURL is the page that follows a change that was stored as a change request.
-const ChangeRequestedURL = Root + "change-requests?done=proposed"
+const ChangeRequestedURL = InboxURL + "?done=proposed"
 
 // IsChangeRequest reports whether err says that the change is stored as a change request, and waits for approval.
 func IsChangeRequest(err error) bool {

@@ -101,7 +101,7 @@ func (s *Store) NewGate(ctx context.Context, r Request) (gate *tables.Gate, pend
 		}
 		id, err := storeRequest(ctx, tx, r, c, i, experiment.Note{Author: caller.UserName(), Reason: note.Reason})
 		reason := fmt.Sprintf("%s, so the change is stored as change request %d and has no effect yet: "+
-			"ask a colleague to approve it under Change requests in the console, or with xpd change-request approve %[2]d", describeRequirement(i), id)
+			"ask a colleague to approve it under Approvals in the console, or with xpd change-request approve %[2]d", describeRequirement(i), id)
 		if r.Preview != "" {
 			reason += ", and then create the preview link again"
 		}
