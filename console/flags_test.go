@@ -52,7 +52,10 @@ func TestFlags_fromCreationToDeletion(t *testing.T) {
 	checkPageShows(t, s.get("/console/flags").Body.String(), "New.search", "never")
 	s.applySteps(t, "search", client.Archive)
 	submit(page, "delete", url.Values{}, http.StatusSeeOther)
-	if code := s.get(page).Code; code != http.StatusNotFound {
-		t.Errorf("the deleted flag has status %d", code)
-	}
+	submit(page, "switch-off", url.Values{}, http.StatusNotFound, "This flag was deleted")
+	checkShows(t, s.get("/console/flags?q=search"), "Deleted flags (1)", `href="`+page+`"`)
+	checkOmits(t, s.readPageText("/console/flags?q=other"), "Deleted flags")
+	restore := s.findURL(t, page, `href="([^"]*/restore[^"]*)"`)
+	checkSaved(t, s.resubmitForm(restore, s.get(restore), nil))
+	checkOmits(t, s.readPageText("/console/flags"), "Deleted flags")
 }

@@ -27,7 +27,7 @@ var releasedHeaders = map[string][]string{
 	},
 	"feed.html":    {"File,When,State,Lines,New rows,There already,Rejected", "File,Line,Reason"},
 	"feeds.html":   {"Feed,State,Last run,Last load,Its rows,Rejects kept,Next run"},
-	"flags.html":   {"Flag,Status,Default,Rules,Experiments,Last evaluated,Owner,Tags", "Experiment,Shipped treatment,Last change"},
+	"flags.html":   {"Flag,Status,Default,Rules,Experiments,Last evaluated,Owner,Tags", "Flag,Description,Owner,Last version saved", "Experiment,Shipped treatment,Last change"},
 	"leases.html":  {"Process,Last heard,Ends,A change waits for it"},
 	"lessons.html": {"Result,Count,Share", "Experiment,Ended,Took part,Result,Change,Metric,Shipped,Guardrails,Data as of"},
 	"links.html":   {"For,Shows,Made,Ends"},

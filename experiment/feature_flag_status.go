@@ -66,6 +66,16 @@ func (p FlagProposal) CheckSchedule(live FeatureFlag, now time.Time) error {
 type FlagList struct {
 	Flags            []FlagStatus      `json:"flags"`
 	StaleExperiments []StaleExperiment `json:"stale_experiments,omitempty"`
+	DeletedFlags     []DeletedFlag     `json:"deleted_flags,omitempty"` // Sorted by key.
+}
+
+// DeletedFlag is the last version of a flag that was deleted. Restoring a version creates the flag again.
+type DeletedFlag struct {
+	Key         string    `json:"key"`
+	Description string    `json:"description,omitempty"`
+	Owner       string    `json:"owner,omitempty"`
+	Version     int64     `json:"version"`
+	UpdatedAt   time.Time `json:"updated_at"` // When the last version was saved.
 }
 
 // StaleExperiment is an experiment that has shipped a treatment and has not changed for a long time.

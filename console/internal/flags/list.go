@@ -34,6 +34,7 @@ func listFlags(v *web.Visit) (err error) {
 	}
 	p.Owners, p.Tags = listFilterChoices(p.Owners), listFilterChoices(p.Tags)
 	p.Flags = slices.DeleteFunc(p.Flags, func(f experiment.FlagStatus) bool { return !p.matches(f) })
+	p.DeletedFlags = slices.DeleteFunc(p.DeletedFlags, func(f experiment.DeletedFlag) bool { return !p.matchesDeleted(f) })
 	return v.Show(http.StatusOK, "flags", "Flags", p)
 }
 
@@ -72,4 +73,10 @@ func (p *flagListPage) matches(f experiment.FlagStatus) bool {
 		return false
 	}
 	return display.ContainsAllWords(slices.Concat([]string{f.Key, f.Description, f.Owner}, f.Tags, f.Experiments), p.Query)
+}
+
+func (p *flagListPage) matchesDeleted(f experiment.DeletedFlag) bool {
+	var status experiment.FlagStatus
+	status.Key, status.Description, status.Owner = f.Key, f.Description, f.Owner
+	return p.matches(status)
 }

@@ -141,5 +141,8 @@ func ShowDeleted(v *web.Visit, kind experiment.TargetKind, key string, mayRestor
 	if !slices.ContainsFunc(p.History, func(e historyEntry) bool { return e.Version > 0 }) {
 		return web.NotFoundError(string(kind), key)
 	}
-	return v.Show(http.StatusNotFound, "deleted", key, p)
+	if v.IsPost() { // The submitted change has failed.
+		return v.Show(http.StatusNotFound, "deleted", key, p)
+	}
+	return v.Show(http.StatusOK, "deleted", key, p)
 }

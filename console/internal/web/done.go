@@ -20,7 +20,7 @@ func doneText(name string) string {
 		"deleted":            "The shared metric was deleted. Experiments that use the metric keep their copy.",
 		"concluded":          "The conclusion was saved.",
 		"conclusion-deleted": "The conclusion was deleted.",
-		"flag-deleted":       "The flag was deleted. To restore the flag, open its previous URL.",
+		"flag-deleted":       "The flag was deleted. You can restore it under “Deleted flags”.",
 		"segment-deleted":    "The segment was deleted.",
 		"proposal-approved":  "The change was approved and applied.",
 		"proposal-rejected":  "The proposed change was rejected.",

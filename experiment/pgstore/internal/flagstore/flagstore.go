@@ -98,6 +98,9 @@ func (s *Store) List(ctx context.Context, staleDays int) (list experiment.FlagLi
 		}
 		flags, err := readStatuses(ctx, tx, "")
 		list = describeFlags(definitions, flags, staleDays, s.Now())
+		if err == nil {
+			list.DeletedFlags, err = readDeletedFlags(ctx, tx)
+		}
 		return err
 	})
 	if err != nil {
