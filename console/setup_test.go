@@ -192,7 +192,7 @@ func clickSnippet(ctx context.Context, t *testing.T, url string) string {
 	testkit.NoError(t, chromedp.Do(tab, chromedp.Navigate(url)))
 	var text string
 	testkit.NoError(t, poll.Until(tab, 50*time.Millisecond, func(tab context.Context) (_ bool, err error) {
-		text, err = chromedp.Run(tab, chromedp.Evaluate[string](`(b => b.onclick ? (b.click(), b.textContent) : "")(document.querySelector("button"))`))
+		text, err = chromedp.Run(tab, chromedp.Evaluate[string](`(b => b.hidden ? "" : (b.click(), b.textContent))(document.querySelector("button"))`))
 		return text != "", err
 	}))
 	return text
@@ -211,7 +211,7 @@ func TestSetup_address(t *testing.T) {
 		r.Header.Set("X-Forwarded-Proto", tt.proto)
 		checkPageShows(t, b.sendRequest(r).Body.String(), tt.want, "my_experiment")
 	}
-	for _, query := range []string{"experiment=missing", "sdk=../go"} {
+	for _, query := range []string{"experiment=missing", "flag=missing", "sdk=../go"} {
 		if code := b.get("/console/setup?" + query).Code; code != http.StatusNotFound {
 			t.Errorf("%s: status %d, want 404", query, code)
 		}

@@ -11,6 +11,22 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 )
 
+// offerFlags lists the flags that the viewer may test. A copy keeps the flags of its original.
+func (p *formPage) offerFlags(ctx context.Context, v *web.Visit) error {
+	query := v.Request.URL.Query()
+	if query.Has("copy") {
+		return nil
+	}
+	p.Flag = query.Get("flag")
+	list, err := v.API.Flags().List(ctx, experiment.DefaultStaleDays)
+	for _, f := range list.Flags {
+		if f.Version != 0 && v.MayChange(f.Owner) {
+			p.Flags = append(p.Flags, f.Key)
+		}
+	}
+	return err
+}
+
 // prefillFromFlag makes d an experiment on the flag, whose control gets the default value. It returns the notice for the form.
 func (d *draft) prefillFromFlag(f experiment.FlagStatus) string {
 	d.Name, d.Owner, d.UnitType = "Test of "+f.Key, f.Owner, f.UnitType

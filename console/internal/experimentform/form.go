@@ -36,6 +36,9 @@ type formPage struct {
 	Others  []string // experiments that can be prerequisites
 	Choices forms.Choices
 
+	Flags []string // the flags from which a blank form can be filled in
+	Flag  string   // the chosen flag
+
 	shared []experiment.SharedMetric
 }
 
@@ -95,6 +98,9 @@ func serveNewExperiment(v *web.Visit) error {
 	d.addDefaults(s.Shared)
 	p := newFormPage(d, nil, s)
 	p.Notice = notice
+	if err := p.offerFlags(ctx, v); err != nil {
+		return err
+	}
 	return showExperimentForm(v, p)
 }
 

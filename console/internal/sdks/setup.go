@@ -25,6 +25,8 @@ type setupPage struct {
 	Goal        string                       // describes the experiment's first goal, if there is one
 	Values      []changeview.TreatmentValues // the parameters of each treatment that has any
 
+	Flags []string // the keys of the flags to choose from
+
 	SDKs    []snippets.SDK
 	SDK     snippets.SDK
 	Params  snippets.Params
@@ -44,6 +46,9 @@ func serveSetup(v *web.Visit) (err error) {
 		return err
 	}
 	if err := p.loadExperiments(ctx, v.API, v.Request.FormValue("experiment")); err != nil {
+		return err
+	}
+	if err := p.loadFlags(ctx, v.API, v.Request.FormValue("flag")); err != nil {
 		return err
 	}
 	if p.Snippet, err = snippets.Render(p.SDK.Key, p.Params); err != nil {
@@ -121,10 +126,48 @@ func (p *setupPage) fillIn(d experiment.Definition, unitType string) {
 		goal := d.Metrics[max(0, slices.IndexFunc(d.Metrics, experiment.Metric.IsGoal))]
 		p.Goal, p.Params.Event, p.Params.EventHasValue = metricform.Describe(goal), goal.Event, goal.Kind.Traits().NeedsValue
 	}
-	if rule, err := targeting.Compile(d.Eligible); err == nil && len(rule.Attributes()) > 0 { // An empty rule does not compile.
-		p.Params.Attributes = nil
-		for _, name := range rule.Attributes() {
-			p.Params.Attributes = append(p.Params.Attributes, experiment.ReceivedName{Name: name, Type: forms.AttributeType(p.ReceivedNames, name)})
+	p.fillInAttributes(d.Eligible)
+}
+
+// loadFlags lists the flags to choose from, and fills in the flag with the given key unless key is empty.
+func (p *setupPage) loadFlags(ctx context.Context, api *client.Client, key string) error {
+	list, err := api.Flags().List(ctx, experiment.DefaultStaleDays)
+	if err != nil {
+		return err
+	}
+	for _, f := range list.Flags {
+		p.Flags = append(p.Flags, f.Key)
+	}
+	if key == "" || p.Experiment != nil {
+		return nil
+	}
+	i := slices.Index(p.Flags, key)
+	if i < 0 {
+		return web.NotFoundError("flag", key)
+	}
+	f := list.Flags[i]
+	p.Params.Flag, p.Params.UnitType = &snippets.Flag{FlagStatus: f}, f.UnitType
+	var rules []string
+	for _, r := range f.Rules {
+		rules = append(rules, r.When)
+	}
+	p.fillInAttributes(rules...)
+	return nil
+}
+
+// fillInAttributes replaces the placeholder attribute with the attributes that the targeting rules need, if there are any.
+func (p *setupPage) fillInAttributes(rules ...string) {
+	var names []string
+	for _, text := range rules {
+		if rule, err := targeting.Compile(text); err == nil { // An empty rule does not compile.
+			names = append(names, rule.Attributes()...)
 		}
+	}
+	if len(names) > 0 {
+		p.Params.Attributes = nil
+	}
+	slices.Sort(names)
+	for _, name := range slices.Compact(names) {
+		p.Params.Attributes = append(p.Params.Attributes, experiment.ReceivedName{Name: name, Type: forms.AttributeType(p.ReceivedNames, name)})
 	}
 }

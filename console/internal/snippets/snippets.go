@@ -1,5 +1,5 @@
 // Package snippets generates a short, complete program for each SDK. Each program gets a treatment, records the exposure and
-// records an event.
+// records an event, or else evaluates a feature flag.
 package snippets
 
 import (
@@ -35,6 +35,8 @@ type Params struct {
 	Attributes           []experiment.ReceivedName
 	Event                string
 	EventHasValue        bool // the goal metric aggregates the event's value
+
+	Flag *Flag // if set, the program evaluates this flag instead of Experiment
 }
 
 // IsPurchase reports whether the event needs an amount and a currency.
@@ -54,7 +56,11 @@ const placeholderAddress = "https://xpd.example.com"
 
 // Render returns the snippet for the SDK with the given key. It omits attributes whose names would need escaping.
 func Render(sdk string, p Params) (Snippet, error) {
-	for _, key := range append([]string{p.Experiment, p.UnitType, p.Event}, p.Treatments...) {
+	keys := append([]string{p.Experiment, p.UnitType, p.Event}, p.Treatments...)
+	if p.Flag != nil {
+		keys = append(append(keys, p.Flag.Key), p.Flag.Experiments...)
+	}
+	for _, key := range keys {
 		if !safeName.MatchString(key) {
 			return Snippet{}, fmt.Errorf("generate the %s snippet: %q is not a valid key", sdk, key)
 		}
