@@ -60,7 +60,7 @@ func TestPages(t *testing.T) {
 		"/console/experiments/button?part=1":       {"green is ahead"},
 		"/console/experiments/button/edit":         {"Preview changes", "view, cart", "Team <script>"},
 		"/console/experiments/button/steps/stop":   {"Ship <b>green</b>", "The tested audience"},
-		"/console/experiments/button/steps/pause":  {"No new units are enrolled"},
+		"/console/experiments/button/steps/pause":  {"No new users are enrolled"},
 		"/console/new-experiment":                  {"Add treatment"},
 		"/console/customers":                       {"Look up"},
 		"/console/customers?type=user&id=ann":      {"anon-1", "Ordered A1 for 17.99 EUR, after 2.00 EUR off", "12.99 EUR", "partly refunded", "Exposed to “green”"},
@@ -70,7 +70,7 @@ func TestPages(t *testing.T) {
 		"/console/cluster/now":                     {"n2 becomes primary"},
 		"/console/cluster/reach":                   {"PostgreSQL unreachable", "no response", "xpd does not respond to pgctl"},
 		"/console/cluster/switchover?to=n2":        {"hands over to <b>n2</b>"},
-		"/console/experiments/button?done=created": {"No unit is enrolled until you start the experiment"},
+		"/console/experiments/button?done=created": {"No user is enrolled until you start the experiment"},
 	} {
 		t.Run(path, func(t *testing.T) {
 			t.Parallel()

@@ -77,7 +77,7 @@ func TestFlagPage_ordersRulesAndExperiments(t *testing.T) {
 	if rules := s.getChat(t).Rules; len(rules) != 2 || !rules[1].IsExperiment() {
 		t.Fatalf("the experiment is not below the exclusion: %+v", rules)
 	}
-	checkContains(t, s.readPageText(chatPage), "Rule 1 All units whose country is “US” get false", "Rule 2 Experiment trial")
+	checkContains(t, s.readPageText(chatPage), "Rule 1 All users whose country is “US” get false", "Rule 2 Experiment trial")
 
 	const add = "/console/new-experiment?flag=chat"
 	checkShows(t, s.get(chatPage), add)

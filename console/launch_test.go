@@ -44,7 +44,7 @@ func TestLaunchSummary(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			checkContains(t, page, "Goal: buyers", "Guardrail: Errors", "A decrease counts as harm", "No “purchse” event has been received", "2,000 exposed units", "2.5 % of all users")
+			checkContains(t, page, "Goal: buyers", "Guardrail: Errors", "A decrease counts as harm", "No “purchse” event has been received", "a sample size of 2,000", "2.5 % of all users")
 			checkOmits(t, page, "10 % of all users", "No “purchase” event")
 		})
 	}

@@ -145,7 +145,7 @@ func editDomains(t *testing.T, s shop) {
 	before := s.get(everyone)
 	checkSaved(t, s.resubmitForm(everyone, before, url.Values{"do": {"save"}, "holdout": {"2.5"}, "second_person": {"on"}, "description": {nasty}}))
 	checkPageShows(t, s.resubmitForm(everyone, before, url.Values{"do": {"save"}, "holdout": {"9"}}).Body.String(), "Another user has made a change in the meantime")
-	checkContains(t, s.readPageText(everyone), "The holdout has 2.5 % of these units", "Starting an experiment requires approval.", "holdout : 0 % → 2.5 %")
+	checkContains(t, s.readPageText(everyone), "The holdout has 2.5 % of these users", "Starting an experiment requires approval.", "holdout : 0 % → 2.5 %")
 	if found := inline.FindString(s.get(everyone).Body.String()); found != "" {
 		t.Errorf("the page must not contain %q", found)
 	}
@@ -203,7 +203,7 @@ func editSegments(t *testing.T, s shop) {
 	checkPageShows(t, s.sendFile(list, "ids.csv", "anna;Bonn\r\nbob;Berlin\r\n", form).Body.String(), "Line 1 has several columns")
 	preview := s.sendFile(list, "ids.csv", "\ufeffcity,user_id\r\nBonn,\"anna\"\r\nBerlin,bob\r\n", form)
 	checkSaved(t, s.resubmitForm(list, preview, url.Values{"confirm": {"list"}}))
-	checkContains(t, s.readPageText("/console/segments/staff"), "all units whose age is greater than 7 , and the units on its ID list (3)")
+	checkContains(t, s.readPageText("/console/segments/staff"), "all users whose age is greater than 7 , and the users on its ID list (3)")
 }
 
 func excludeUnits(t *testing.T, s shop) {
@@ -276,7 +276,7 @@ func uploadDefinitionFiles(t *testing.T, s shop) {
 	testkit.NoError(t, err)
 	w = s.resubmitForm(path, w, url.Values{"do": {"apply"}})
 	checkPageShows(t, w.Body.String(), "have changed since the preview", "change segment filed")
-	checkContains(t, s.readPageText("/console/segments/filed"), "all units whose age is greater than 7")
+	checkContains(t, s.readPageText("/console/segments/filed"), "all users whose age is greater than 7")
 	checkPageShows(t, s.resubmitForm(path, w, url.Values{"do": {"apply"}}).Body.String(), "<h2>Changes applied</h2>")
 	checkOmits(t, s.readPageText("/console/segments/filed"), "all units that match")
 }

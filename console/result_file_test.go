@@ -125,7 +125,7 @@ func TestDownloads_keepReleasedHeaders(t *testing.T) {
 	const page = "/console/experiments/button"
 	checkContains(t, s.readPageText(page+"?wait=1"), "Control Value Lift", "95 % confidence interval Result Chance to beat control")
 	checkContains(t, s.readPageText(page+"?wait=1&tab=health"), "Expected Actual Assigned Exposed")
-	checkContains(t, s.readPageText(page+"/history?wait=1"), "New units: blue", "buyers: green vs. control 95 % confidence interval")
+	checkContains(t, s.readPageText(page+"/history?wait=1"), "New users: blue", "buyers: green vs. control 95 % confidence interval")
 	for path, want := range map[string]string{
 		"?download=took-part.csv":    "Treatment,Should be,Is,Assigned,Saw it",
 		"/history?download=days.csv": "Day,New in blue,New in green,buyers: green against the control,Change in,Interval from,Interval to,Warning",

@@ -185,7 +185,7 @@ func checkViewsAgree(t *testing.T, s shop) {
 		t.Errorf("only %d results were compared", compared)
 	}
 	for _, text := range []string{v.text, v.page} {
-		checkContains(t, text, "CUPED-adjusted for the 7 days before exposure", "the differences and lifts are adjusted", "0.95 quantile", "units capped at 15.00 EUR per purchase", "cancelled or refunded in full")
+		checkContains(t, text, "CUPED-adjusted for the 7 days before exposure", "the differences and lifts are adjusted", "0.95 quantile", " capped at 15.00 EUR per purchase", "cancelled or refunded in full")
 	}
 	lines := s.downloadCSV(t, "/console/experiments/all?wait=1&download=result.csv")
 	if i := slices.Index(lines[0], "Adjusted"); i < 0 || lines[3][i] != "" || lines[4][i] != "yes" {
@@ -302,7 +302,7 @@ func checkViewsOfAnEarlierRun(t *testing.T, s shop) {
 	s.exposeUsers(t, "runs", "new", daysAgo(2), 500, 150)
 	_, err := s.store.StepExperiment(t.Context(), "runs", experiment.Step{NewRun: true}, 0)
 	testkit.NoError(t, err)
-	checkContains(t, s.readPageText("/console/experiments/runs?wait=1"), "Run 1 Run 2", "no unit has been exposed to its treatment")
+	checkContains(t, s.readPageText("/console/experiments/runs?wait=1"), "Run 1 Run 2", "no user has been exposed to its treatment")
 	checkContains(t, s.readPageText("/console/experiments/runs?wait=1&run=1"), "results of run 1, which has ended", "✓ new beats old on conversion: 30 % vs 10 %", "new is the winner.")
 	checkContains(t, s.readPageText("/console/experiments/runs/history?run=1"), "+200 %")
 	checkContains(t, s.readPageText("/console/figures?experiment=runs&run=1"), "Sales in EUR")

@@ -96,12 +96,12 @@ func (m editingScenario) createSharedDefinitions(t *testing.T) {
 
 		press("Settings"), press("New domain"), fill("Name", "Autumn sale"), fill("Traffic share (%)", "20 %"), fill("Holdout (%)", "5"),
 		tick("Also withhold shipped treatments"), press("Preview changes"),
-		see("The domain autumn_sale contains 20 % of the units of everyone. The holdout has 5 % of these units"),
+		see("The domain autumn_sale contains 20 % of the users of everyone. The holdout has 5 % of these users"),
 		press("Save changes"), see("The definition was saved."), accessible(t), press("Domains and holdouts"), see("20 % of everyone"), accessibleIfAxe(t),
 
 		press("Users"), press("Segments"), press("New segment"), fill("Name", "Our staff"), press("Preview changes"), press("Save changes"),
 		fill("IDs (one per line)", "anna\nbob"), press("Preview new list"), see("IDs added: 2"), press("Replace list"),
-		see("the units on its ID list (2)"), accessible(t), press("Segments"), see("our_staff"), accessibleIfAxe(t),
+		see("the users on its ID list (2)"), accessible(t), press("Segments"), see("our_staff"), accessibleIfAxe(t),
 
 		press("Excluded users"), fill("ID", "crawler-7"), fill("Reason", "a bot"), press("Exclude user"), see("The user is now excluded from all reports."), accessibleIfAxe(t),
 		press("Include in reports crawler-7"), see("The user is included in reports again."),
@@ -152,7 +152,7 @@ func (m editingScenario) retarget(t *testing.T) {
 		fill("Targeting rule", "country == \"DE\"\n&& !segment(\"our_staff\")"), press("Preview changes"), see("Save and accept bias"), accessibleIfAxe(t),
 		press("Save and start new run"), see("A new run has started."),
 		fromMenu("Edit experiment"), press("Preview changes"), see("There are no changes to save"), // The line break in the rule must not count as a change.
-		press("Add treatment"), fillAt("treatments[2].name", "Large banner"), press("Preview changes"), see("affects only new units"), press("Save changes"), see("The change was saved."))
+		press("Add treatment"), fillAt("treatments[2].name", "Large banner"), press("Preview changes"), see("affects only new users"), press("Save changes"), see("The change was saved."))
 	m.expectReason(t, "maker-1", "FR", experiment.ReasonNotEligible)
 	if got := m.expectReason(t, "maker-2", "DE", experiment.ReasonAssigned); got.Run != 2 {
 		t.Errorf("the user was assigned in run %d, want 2", got.Run)
@@ -177,7 +177,7 @@ func (m editingScenario) ship(t *testing.T) {
 		fromMenu("Copy experiment"), see("This is a copy of Free Shipping Banner"), fill("Name", "Banner, once more"), fill("Start", "2090-05-04T08:00"),
 		press("Advanced settings (YAML)"), fill("Additional fields", "max_units: 5000\nbucketing:\n  metod: unleash"), press("Preview changes"), see("Line 3: metod"), accessibleIfAxe(t),
 		fill("Additional fields", "max_units: 5000"), press("Preview changes"), see("but not before 4 May 2090, 08:00, up to a limit of 5,000"),
-		press("Save draft"), press("Start experiment"), see("No unit is enrolled before 4 May 2090, 08:00."))
+		press("Save draft"), press("Start experiment"), see("No user is enrolled before 4 May 2090, 08:00."))
 	m.expectReason(t, "maker-1", "FR", experiment.ReasonShipped)
 }
 
@@ -187,7 +187,7 @@ func (m editingScenario) factorial(t *testing.T) {
 		fill("Levels (one per line)", "red\nblue"), press("Add factor"), fillAt("factors[1].name", "tile_columns"), fillAt("factors[1].levels", "2\n3\n4"),
 		press("Preview changes"), see("Generated 6 treatments"), see("16.7 % get blue-4"), press("Save draft"), press("Start experiment"), see("Start this experiment?"), press("Start experiment"),
 		fromMenu("Edit experiment"), fill("Traffic share (%)", "80"), press("Targeting, schedule and ramp"), fill("End", "2024-01-31T18:00"),
-		press("Preview changes"), see("50 % of the units → 80 % of the units"), press("Save changes"), see("Enrollment ended on 31 Jan 2024, 18:00"))
+		press("Preview changes"), see("50 % of the users → 80 % of the users"), press("Save changes"), see("Enrollment ended on 31 Jan 2024, 18:00"))
 }
 
 func (m editingScenario) upload(t *testing.T) {

@@ -65,8 +65,8 @@ func checkResults(tab context.Context, t *testing.T, cluster *localcluster.Clust
 		}},
 		{"power", []act{
 			chromedp.Navigate(root + "overview"), press("Sample size calculator"), fill("Minimum detectable effect", "ten"), press("Calculate sample size"), see("Enter a number"),
-			fill("Minimum detectable effect", "10 %"), fill("New units per day", "5 000"), fill("Baseline conversion rate", "4"), press("Calculate sample size"), see("78,950"), accessible(t),
-			fill("New units per day", ""), fill("Baseline conversion rate", ""), fill("Reference experiment", "delivery"), press("Calculate sample size"), see("control conversion rate of 20 %"),
+			fill("Minimum detectable effect", "10 %"), fill("New users per day", "5 000"), fill("Baseline conversion rate", "4"), press("Calculate sample size"), see("78,950"), accessible(t),
+			fill("New users per day", ""), fill("Baseline conversion rate", ""), fill("Reference experiment", "delivery"), press("Calculate sample size"), see("control conversion rate of 20 %"),
 		}},
 		{"all running experiments, and last year's", []act{
 			chromedp.Navigate(root + "overview"), see("Parameter delivery"), see("in about"), see("edited during the run"), accessible(t),

@@ -247,8 +247,8 @@ func checkFirstExperiment(tab context.Context, t *testing.T, cluster *localclust
 		press("Create experiment"), see("Add treatment"), accessible(t),
 		press("Preview changes"), see("Correct the following field"), accessible(t),
 		fill("Name", "big_button"), press("Preview changes"), see("After the start, 100 % of all users are enrolled."), accessible(t),
-		press("Save draft"), see("No unit is enrolled until you start the experiment."), accessible(t),
-		press("Start experiment"), see("Start this experiment?"), accessible(t), press("Start experiment"), see("The experiment has started."), see("no unit has been exposed to its treatment"),
+		press("Save draft"), see("No user is enrolled until you start the experiment."), accessible(t),
+		press("Start experiment"), see("Start this experiment?"), accessible(t), press("Start experiment"), see("The experiment has started."), see("no user has been exposed to its treatment"),
 	)
 	if err != nil {
 		t.Fatal(err)

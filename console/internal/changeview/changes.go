@@ -90,7 +90,7 @@ func slotsText(v any) string {
 	if err != nil || json.Unmarshal(text, &slots) != nil {
 		return FormatJSONValue(v)
 	}
-	return display.Percent(display.ShareOf(slots)) + " of the units"
+	return display.Percent(display.ShareOf(slots)) + " of the users"
 }
 
 // FormatJSONValue formats a decoded JSON value for display, without quotes and brackets.
@@ -149,7 +149,7 @@ func NewChanges(changes []experiment.Change) []Change {
 	for _, c := range changes {
 		from, to := formatChange(c)
 		out = append(out, Change{
-			Field: display.FieldName(c.Field), From: from, To: to, Effect: effectOf(c.Effect), Why: display.Sentence(c.Why), Paths: c.ListChangedPaths(),
+			Field: display.FieldName(c.Field), From: from, To: to, Effect: effectOf(c.Effect), Why: display.Sentence(display.NameUnits(c.Why, "")), Paths: c.ListChangedPaths(),
 		})
 	}
 	return out
@@ -159,13 +159,13 @@ func NewChanges(changes []experiment.Change) []Change {
 func effectOf(e experiment.Effect) display.Label {
 	switch e {
 	case experiment.EffectNothing:
-		return display.Label{Class: "nothing", Sign: "", Text: "affects no units"}
+		return display.Label{Class: "nothing", Sign: "", Text: "affects no users"}
 	case experiment.EffectNewUnits:
-		return display.Label{Class: "new", Sign: "", Text: "affects only new units"}
+		return display.Label{Class: "new", Sign: "", Text: "affects only new users"}
 	case experiment.EffectBias:
 		return display.Label{Class: "bias", Sign: "⚠", Text: "biases the results"}
 	case experiment.EffectUnits:
-		return display.Label{Class: "units", Sign: "!", Text: "affects enrolled units"}
+		return display.Label{Class: "units", Sign: "!", Text: "affects enrolled users"}
 	}
 	return display.Label{Class: "", Sign: "", Text: string(e)}
 }

@@ -14,7 +14,7 @@ func TestFormatChange(t *testing.T) {
 	t.Parallel()
 	for text, want := range map[string][2]string{
 		`{"field": "state", "from": "draft", "to": "running"}`:                                                                              {"draft", "running"},
-		`{"field": "slots", "from": [{"from": 0, "to": 10000}], "to": [{"from": 0, "to": 50}]}`:                                             {"100 % of the units", "0.5 % of the units"},
+		`{"field": "slots", "from": [{"from": 0, "to": 10000}], "to": [{"from": 0, "to": 50}]}`:                                             {"100 % of the users", "0.5 % of the users"},
 		`{"field": "treatments.a.values", "from": {"b": 1.5, "a": true}}`:                                                                   {"a: true, b: 1.5", "none"},
 		`{"field": "treatments", "from": ["a", "b"], "to": ["b", "a"]}`:                                                                     {"a, b", "b, a"},
 		`{"field": "metrics", "from": [{"key": "a", "kind": "mean"}, {"key": "b", "kind": "count"}], "to": [{"key": "a", "kind": "mean"}]}`: {"b (kind: count)", "none"},

@@ -83,7 +83,7 @@ func DescribeImpactIfRelevant(v *web.Visit, impact experiment.Impact, usedByFlag
 
 // DescribeFlagImpact formats the impact of a change on one flag.
 func DescribeFlagImpact(v *web.Visit, f experiment.FlagImpact) FlagImpactView {
-	view := FlagImpactView{FlagImpact: f, Units: words.Plural(cmp.Or(f.UnitType, "unit"))}
+	view := FlagImpactView{FlagImpact: f, Units: words.Plural(cmp.Or(f.UnitType, "user"))}
 	nameUnits := strings.NewReplacer("all units", "all "+view.Units, "units that ", view.Units+" that ")
 	for _, p := range f.ListPairs() {
 		line := pairView{ValuePair: p, Paths: p.From.ListChangedPaths(p.To), Summary: words.CountNoun(p.Groups, "group") + " of " + view.Units}
@@ -131,7 +131,7 @@ func (i *ImpactView) NameButton(text string) string {
 	return text
 }
 
-// CorrectEffects removes the label "affects only new units" from changes that affect a flag, because flags are not sticky.
+// CorrectEffects removes the label "affects only new users" from changes that affect a flag, because flags are not sticky.
 func (i *ImpactView) CorrectEffects(changes []Change) []Change {
 	changes = slices.Clone(changes)
 	for n, c := range changes {

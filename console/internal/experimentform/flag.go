@@ -40,7 +40,7 @@ func (d *draft) prefillFromFlag(f experiment.FlagStatus) string {
 		d.Treatments[i].Values = forms.ValuesText(map[string]experiment.Value{f.Key: value})
 	}
 	return fmt.Sprintf("This experiment runs on the flag %s. Check the flag's value under the parameters of each treatment. "+
-		"The experiment is placed below the flag's leading exclusions, so excluded units are not enrolled.", f.Key)
+		"The experiment is placed below the flag's leading exclusions, so it does not enroll anyone whom they exclude.", f.Key)
 }
 
 // placeOnFlags gives the new experiment e a position in the flag from whose page it was added, or in all of its flags if it is a copy.

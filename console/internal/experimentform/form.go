@@ -39,7 +39,8 @@ type formPage struct {
 	Flags []string // the flags from which a blank form can be filled in
 	Flag  string   // the chosen flag
 
-	shared []experiment.SharedMetric
+	shared        []experiment.SharedMetric
+	layerUnitType string
 }
 
 // Ran reports whether the experiment has been started, so that units have sticky assignments.
@@ -82,7 +83,7 @@ func serveNewExperiment(v *web.Visit) error {
 		if err != nil {
 			return err
 		}
-		d, notice = copyOf(e, v.Zone, s), "This is a copy of "+e.Title()+", without its dates, units and results. The copy is not saved yet. "+
+		d, notice = copyOf(e, v.Zone, s), "This is a copy of "+e.Title()+", without its dates and results. The copy is not saved yet. "+
 			"On a flag, the copy is placed beside the original."
 	}
 	if key := v.Request.URL.Query().Get("flag"); key != "" {
@@ -125,6 +126,7 @@ func editExperiment(v *web.Visit) error {
 // newFormPage returns the form for d, with the choices that s offers. The experiment stored is nil if d is new.
 func newFormPage(d draft, stored *client.Experiment, s inventory.Catalog) *formPage {
 	p := &formPage{draft: d, Was: stored, Errors: forms.NewErrors(), Choices: s.Choices, shared: s.Shared}
+	p.layerUnitType = cmp.Or(s.Layer(d.Layer).UnitType, d.UnitType)
 	inLayer := map[string][]client.Experiment{}
 	for _, e := range s.Experiments {
 		inLayer[e.Layer] = append(inLayer[e.Layer], e)
@@ -151,6 +153,7 @@ func newFormPage(d draft, stored *client.Experiment, s inventory.Catalog) *formP
 
 func showExperimentForm(v *web.Visit, p *formPage) error {
 	title, status := "New experiment", p.Status()
+	v.UnitType = p.layerUnitType
 	if p.Was != nil {
 		title = "Edit " + p.Was.Title()
 	}

@@ -40,7 +40,7 @@ func findOverlaps(rows []summaryRow, layers []client.Layer) (out []overlap) {
 			pairs[strings.Join(pair, " ")] = pair
 		}
 		if others := slices.DeleteFunc(slices.Clone(s.Gist.Overlaps), func(key string) bool { return layerOf[key] == "" }); len(others) > 0 {
-			overlaps = append(overlaps, newOverlap(display.Label{Class: "none", Sign: "∩", Text: "Units of " + s.Title()}, others, "Some of its units are also in these experiments."))
+			overlaps = append(overlaps, newOverlap(display.Label{Class: "none", Sign: "∩", Text: "Users of " + s.Title()}, others, "Some of its users are also in these experiments."))
 		}
 	}
 	group := func(by map[string][]string, describe func(name string, keys []string) (display.Label, string)) {

@@ -101,6 +101,7 @@ func experimentWithUnit(v *web.Visit) (client.Experiment, string, error) {
 		return e, "", err
 	}
 	layer, err := v.API.Layer(ctx, e.Layer)
+	v.UnitType = layer.UnitType
 	return e, layer.UnitType, err
 }
 
@@ -148,7 +149,7 @@ func (p *breakdownPage) fill(r content.Report, unit, metricKey string) {
 		p.Metric.Rows, effects = append(p.Metric.Rows, rows...), append(effects, partEffects...)
 	}
 	if slices.ContainsFunc(p.Metric.Rows, func(r results.Row) bool { return r.File.Adjusted != "" }) {
-		p.Metric.Notes = append(p.Metric.Notes, "The values are unadjusted. In groups with enough units and history, the differences and lifts are "+
+		p.Metric.Notes = append(p.Metric.Notes, "The values are unadjusted. In groups with enough data and history, the differences and lifts are "+
 			"adjusted for behavior before exposure (CUPED).")
 	}
 	p.Metric.PlotEffects(effects, scale)

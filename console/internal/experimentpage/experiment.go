@@ -132,7 +132,7 @@ func (p *experimentPage) addSetup(ctx context.Context, v *web.Visit) error {
 	if err != nil {
 		return err
 	}
-	p.Unit, p.Traffic = layer.UnitType, launch.TrafficOf(layer, domains)
+	p.Unit, v.UnitType, p.Traffic = layer.UnitType, layer.UnitType, launch.TrafficOf(layer, domains)
 	p.Units, p.Share = words.Plural(p.Unit), p.Traffic.At(p.Definition, launch.LastEnrolling(p.Experiment, v.Server.Now()))
 	experiments, err := v.API.Experiments(ctx, "")
 	if err != nil {

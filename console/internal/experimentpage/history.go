@@ -152,7 +152,7 @@ func (p *historyPage) addNewUnits(units string) {
 			p.Lines[i] = append(p.Lines[i], historyCell{Text: words.Count(t.New)})
 			if i == 0 {
 				name := p.Called.Treatment(t.Treatment)
-				p.Head = append(p.Head, historyCell{Text: "New units: " + name, Header: "New in " + name})
+				p.Head = append(p.Head, historyCell{Text: "New " + units + ": " + name, Header: "New in " + name})
 			}
 		}
 		if mismatchDay < 0 && p.SplitBroke != "" && day.Date >= p.SplitBroke { // SplitBroke is the first day with a mismatch

@@ -52,6 +52,7 @@ func editFlag(v *web.Visit) error {
 			return v.Redirect(web.Root + next)
 		}
 	}
+	v.UnitType = cmp.Or(p.Stored.UnitType, p.Form.UnitType)
 	if err := p.addRows(v); err != nil {
 		return err
 	}

@@ -51,7 +51,7 @@ func NewSummary(d experiment.Definition) *Summary {
 		s.Metrics = append(s.Metrics, summarizeMetric(m, len(d.Ramp) > 0))
 	}
 	if len(d.Metrics) == 0 {
-		s.Warnings = append(s.Warnings, "There is no goal metric, so the result uses purchase conversion and sales per unit.")
+		s.Warnings = append(s.Warnings, "There is no goal metric, so the result uses purchase conversion and sales.")
 	} else if !slices.ContainsFunc(d.Metrics, experiment.Metric.IsGoal) {
 		s.Warnings = append(s.Warnings, "There is no goal metric, so the result cannot name a winner.")
 	}
@@ -92,7 +92,7 @@ func analysisMethod(d experiment.Definition) string {
 	case d.FixedHorizon:
 		return "Fixed-horizon test: the goals are evaluated once, after the experiment stops."
 	case d.PlannedUnits > 0:
-		return fmt.Sprintf("Planned for %s exposed units, with an interim analysis after each quarter. Each analysis waits for the goal's window, or for %g hours without one.",
+		return fmt.Sprintf("Planned for a sample size of %s, with an interim analysis after each quarter. Each analysis waits for the goal's window, or for %g hours without one.",
 			words.Count(d.PlannedUnits), d.FollowUp().Hours())
 	}
 	return "Sequential test: you can check the result at any time."

@@ -10,18 +10,17 @@ import (
 	"github.com/xpd-platform/xpd/console/internal/forms"
 	"github.com/xpd-platform/xpd/console/internal/web"
 	"github.com/xpd-platform/xpd/experiment"
-	"github.com/xpd-platform/xpd/internal/words"
 )
 
 // Plan is everything that goes live with a version of an experiment, for its approver and for the start page.
 type Plan struct {
 	experiment.Definition
 
-	Units   string // the plural of the unit type
-	Share   string // the share of all units that the experiment enrolls now, or at the first step of its ramp
-	Traffic Traffic
-	Arms    []plannedTreatment
-	Summary *Summary
+	UnitType string
+	Share    string // the share of all units that the experiment enrolls now, or at the first step of its ramp
+	Traffic  Traffic
+	Arms     []plannedTreatment
+	Summary  *Summary
 
 	Flags      ExperimentFlags
 	Exclusions []plannedExclusion
@@ -49,7 +48,7 @@ func LoadPlan(ctx context.Context, v *web.Visit, d experiment.Definition, summar
 		return nil, err
 	}
 	traffic := TrafficOf(layer, domains)
-	p := &Plan{Definition: d, Units: words.Plural(layer.UnitType), Share: traffic.At(d, v.Server.Now()), Traffic: traffic, Summary: summary}
+	p := &Plan{Definition: d, UnitType: layer.UnitType, Share: traffic.At(d, v.Server.Now()), Traffic: traffic, Summary: summary}
 	weights := 0
 	for _, t := range d.Treatments {
 		weights += t.Weight

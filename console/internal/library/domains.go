@@ -184,18 +184,18 @@ func (p *domainPage) allocateSlots() []experiment.SlotRange {
 
 // describeDomain describes a domain in a few sentences.
 func describeDomain(d experiment.Domain) string {
-	text := "This domain contains all units."
+	text := "This domain contains all users."
 	if d.Key != experiment.EveryoneDomain {
-		text = fmt.Sprintf("The domain %s contains %s of the units of %s.", d.Key, display.Percent(display.ShareOf(d.Slots)), d.Parent)
+		text = fmt.Sprintf("The domain %s contains %s of the users of %s.", d.Key, display.Percent(display.ShareOf(d.Slots)), d.Parent)
 	}
 	holdoutShare := display.Percent(float64(d.Holdout) / experiment.SlotCount)
 	switch {
 	case d.Holdout == 0:
 		text += " The domain has no holdout."
 	case d.Withhold:
-		text += " The holdout has " + holdoutShare + " of these units, which are not enrolled in any experiment and do not get shipped treatments."
+		text += " The holdout has " + holdoutShare + " of these users, which are not enrolled in any experiment and do not get shipped treatments."
 	default:
-		text += " The holdout has " + holdoutShare + " of these units, which are not enrolled in any experiment but do get shipped treatments."
+		text += " The holdout has " + holdoutShare + " of these users, which are not enrolled in any experiment but do get shipped treatments."
 	}
 	if d.SecondPerson {
 		text += " Starting an experiment requires approval."

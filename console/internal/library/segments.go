@@ -126,7 +126,7 @@ func (p *segmentPage) save(v *web.Visit, taken func(string) bool) (done string, 
 	if g.Rule != "" {
 		criteria = "match its rule or " + criteria
 	}
-	text := fmt.Sprintf("The segment contains all units that %s. Targeting rules refer to the segment as segment(%q).", criteria, g.Key)
+	text := fmt.Sprintf("The segment contains all users that %s. Targeting rules refer to the segment as segment(%q).", criteria, g.Key)
 	p.SetPreview(text, experiment.SegmentChanges(p.Is.Segment, g, experiment.ListChange{}))
 	p.AddImpact(v)
 	p.Preview.Warnings = p.Choices.WarnAboutAttributes(g.Rule)

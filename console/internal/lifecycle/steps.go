@@ -14,6 +14,7 @@ import (
 	"github.com/xpd-platform/xpd/console/internal/changeview"
 	"github.com/xpd-platform/xpd/console/internal/display"
 	"github.com/xpd-platform/xpd/console/internal/launch"
+	"github.com/xpd-platform/xpd/console/internal/results"
 	"github.com/xpd-platform/xpd/console/internal/web"
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/report/content"
@@ -48,7 +49,7 @@ func textsOf(s client.Step) (stepTexts, bool) {
 		client.Stop: {
 			"Ship or stop", "Ship a treatment, or stop without shipping?",
 			"Every choice stops the experiment, and this run cannot be resumed. Outcomes after the stop are not counted. " +
-				"To let the last users convert, pause now and stop later.",
+				"To let the last units convert, pause now and stop later.",
 		},
 		client.Archive: {
 			"Archive experiment", "Archive this experiment?",
@@ -235,7 +236,7 @@ func (p *stepPage) archiveWarnings() []string {
 	switch o := p.Experiment.Outcome; {
 	case p.Step != client.Archive || p.SwitchedOff:
 	case o.Keep:
-		return []string{"Units still get their treatments. Archiving ends that permanently, and your application falls back to its defaults."}
+		return []string{"Treatments are still served. Archiving ends that permanently, and your application falls back to its defaults."}
 	case o.Ship != "":
 		return []string{"“" + p.TreatmentTitle(o.Ship) + "” is still shipped. Archiving ends that permanently, and your application falls back to its defaults. " +
 			"Only the values that a feature flag rolls out continue. Make the treatment the default in your code before you archive."}
@@ -265,15 +266,15 @@ func dependentWarnings(warnings []string) (out []string) {
 }
 
 // addAudience adds which units a start or a shipped treatment would affect.
-func (p *stepPage) addAudience(ctx context.Context, v *web.Visit) (err error) {
-	if p.Step == client.Start {
+func (p *stepPage) addAudience(ctx context.Context, v *web.Visit) error {
+	layer, domains, err := launch.LayerAndDomains(ctx, v, p.Layer)
+	if err != nil {
+		return err
+	}
+	if v.UnitType = layer.UnitType; p.Step == client.Start {
 		p.Plan, err = launch.LoadPlan(ctx, v, p.Definition, launch.LoadSummary(ctx, v, p.Definition))
 	}
 	if p.Step != client.Stop {
-		return err
-	}
-	layer, domains, err := launch.LayerAndDomains(ctx, v, p.Layer)
-	if err != nil {
 		return err
 	}
 	p.Outside = p.OutsideAudience([]experiment.Layer{{Key: layer.Key, Domain: layer.Domain}}, domains)
@@ -301,7 +302,7 @@ func (p *stepPage) addRecommendation(ctx context.Context, v *web.Visit) {
 	p.AnswerLate = err != nil && ctx.Err() != nil
 	if err == nil { // without a report, no verdict is shown
 		content.NamesOf(p.Definition).Put(&r) // replace keys with display names
-		p.Answer = r.Answer
+		p.Answer = results.NewUnitNamer(p.Definition, v.UnitType)(r.Answer)
 	}
 	switch current := p.Experiment.Outcome; {
 	case p.Outcome != "" || p.State != experiment.StateStopped:

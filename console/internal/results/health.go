@@ -47,7 +47,7 @@ func (out *Result) Checks() []HealthCheck {
 		}
 	}
 	if r.LeftOut.IsUneven {
-		checks = append(checks, HealthCheck{"Excluded units", checkOutcome(true, true), "The exclusion of units with two treatments affects the groups unevenly."})
+		checks = append(checks, HealthCheck{out.nameUnits("Excluded units"), checkOutcome(true, true), out.nameUnits("The exclusion of units with two treatments affects the groups unevenly.")})
 	}
 	edits := HealthCheck{"Edits during the run", checkOutcome(true, len(r.Edits) > 0), "No edit has biased the results."}
 	if len(r.Edits) > 0 {
@@ -55,10 +55,10 @@ func (out *Result) Checks() []HealthCheck {
 	}
 	killSwitch := HealthCheck{"Kill switch", checkOutcome(true, false), "No kill switch has been active while events were counted."}
 	if len(r.KillSwitches) > 0 {
-		killSwitch.Outcome, killSwitch.Text = display.Label{Class: "warning", Sign: "!", Text: "warning"}, "No unit got its treatment in the periods under a kill switch, which are listed below."
+		killSwitch.Outcome, killSwitch.Text = display.Label{Class: "warning", Sign: "!", Text: "warning"}, "No treatment was served in the periods under a kill switch, which are listed below."
 	}
 	if checks = append(checks, edits, killSwitch); len(r.Withdrawals) > 0 {
-		text := "The units of a withdrawn treatment did not get that treatment in the periods that are listed below."
+		text := out.nameUnits("The units of a withdrawn treatment did not get that treatment in the periods that are listed below.")
 		checks = append(checks, HealthCheck{"Withdrawn treatments", display.Label{Class: "warning", Sign: "!", Text: "warning"}, text})
 	}
 	return checks
@@ -70,7 +70,7 @@ func interactionCheck(c content.Checks) HealthCheck {
 	for _, o := range c.Overlaps {
 		others, ran, failed = append(others, o.Experiment), ran || o.P.Defined, failed || o.Alarm
 	}
-	text := "Tests whether the effect depends on the treatment in another experiment with the same units: " + strings.Join(others, ", ") + "."
+	text := "Tests whether the effect depends on the treatment in an overlapping experiment: " + strings.Join(others, ", ") + "."
 	return HealthCheck{"Interactions", checkOutcome(ran, failed), text}
 }
 
@@ -98,7 +98,7 @@ func (out *Result) Health() display.Label {
 	case len(out.Report.Warnings) > 0:
 		return display.Label{Class: "warning", Sign: "!", Text: words.CountNoun(len(out.Report.Warnings), "health warning")}
 	case !out.Report.SRM.P.Defined || out.Report.Exposed() == 0:
-		return display.Label{Class: "none", Sign: "…", Text: "too few units for health checks"}
+		return display.Label{Class: "none", Sign: "…", Text: out.nameUnits("too few units for health checks")}
 	}
 	return display.Label{Class: checkPassed, Sign: "✓", Text: "no health problems"}
 }

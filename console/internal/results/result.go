@@ -35,7 +35,8 @@ type Result struct {
 
 	Analyses []AnalysisRow // the interim analyses of a group sequential test
 
-	names content.Names // the display names of treatments and metrics
+	names     content.Names // the display names of treatments and metrics
+	nameUnits func(text string) string
 }
 
 // unitsRow compares a treatment's actual share of units with its expected share.
@@ -136,8 +137,9 @@ func NewNamedResult(r content.Report, d experiment.Definition, unit string, abso
 	names := content.NamesOf(d)
 	baselines := baselineChoices(r, names)
 	names.Put(&r) // replace keys with display names
-	out := &Result{Report: r, Answer: display.Label{Class: "open", Sign: "…", Text: display.WithNoBreakSpaces(r.Answer)}, Outlook: r.OutlookText(words.Plural(unit)), Baselines: baselines, names: names}
-	out.Absolute = absolute
+	nameUnits := NewUnitNamer(d, unit)
+	out := &Result{Report: r, Answer: display.Label{Class: "open", Sign: "…", Text: display.WithNoBreakSpaces(nameUnits(r.Answer))}, Outlook: r.OutlookText(words.Plural(unit)), Baselines: baselines, names: names}
+	out.Absolute, out.nameUnits = absolute, nameUnits
 	switch r.Standing() { // how reliable the conclusion is
 	case content.Invalid:
 		out.Answer.Class, out.Answer.Sign = "bad", "⚠"
@@ -159,10 +161,11 @@ func NewNamedResult(r content.Report, d experiment.Definition, unit string, abso
 		against.Metrics, against.Method.Plan = b.Metrics, nil // the plan's analyses cover only the control
 		out.Baseline, out.Details = names.Treatment(b.Treatment), newMetricViews(against, nil, unit, absolute)
 	}
-	out.Table = newResultTable(out.Details)
 	for _, line := range r.UnitsLeftOut() {
 		out.Notes = append(out.Notes, display.Sentence(line))
 	}
+	out.nameUnitsInNotes()
+	out.Table = newResultTable(out.Details)
 	return out
 }
 
@@ -223,7 +226,7 @@ func (out *Result) countUnits(unit string) {
 	case r.SRM.P.Defined:
 		out.Split = "The sample ratio mismatch (SRM) check passed."
 	default:
-		out.Split = "There are too few units for the sample ratio mismatch (SRM) check."
+		out.Split = out.nameUnits("There are too few units for the sample ratio mismatch (SRM) check.")
 	}
 }
 

@@ -72,7 +72,7 @@ func (powerPage) FormWording(text string) string {
 // toFormWording replaces the API's field names and fractions in text with the form's labels and percentages.
 func toFormWording(text string) string {
 	return strings.NewReplacer(
-		" (fixed_horizon)", "", " (baseline_days)", "", "units_per_day", "the new units per day", "mean and sd", "mean and standard deviation",
+		" (fixed_horizon)", "", " (baseline_days)", "", "units_per_day", "the new users per day", "mean and sd", "mean and standard deviation",
 		"such as 0.05 for 5 %", "such as 5 %", "above -1 and at most 1", "above −100 % and at most 100 %",
 		"above 0 and below 1, such as 0.04 for 4 %: a rate of 0 or 1", "above 0 and below 100 %: a rate of 0 or 100 %",
 		"from 0.5 to 0.99, such as 0.8 for a power of 80 %", "from 50 % to 99 %",

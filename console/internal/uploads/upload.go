@@ -201,7 +201,7 @@ func (p *uploadPage) newImportFunc(v *web.Visit) func(csvimport.Options) (csvimp
 		}
 		if a.AssignedAtColumn == "" {
 			p.Warnings = append(p.Warnings,
-				"Without a time column, all units are treated as exposed at the start of the run, and their earlier events are not counted.")
+				"Without a time column, all users are treated as exposed at the start of the run, and their earlier events are not counted.")
 		}
 		return func(o csvimport.Options) (csvimport.Result, error) {
 			return csvimport.ImportAssignments(v.Ctx, v.API, o, a)

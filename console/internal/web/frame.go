@@ -16,6 +16,21 @@ func (f frame) Over(data any) frame {
 	return f
 }
 
+// NameUnits is display.NameUnits for the page's unit type.
+func (f frame) NameUnits(text string) string { return display.NameUnits(text, f.unitType) }
+
+// Unit returns the page's unit type, such as "user".
+func (f frame) Unit() string { return f.NameUnits("unit") }
+
+// Units returns the plural of the page's unit type.
+func (f frame) Units() string { return f.NameUnits("units") }
+
+// ForUnitType returns the frame for a part of the page that has its own unit type.
+func (f frame) ForUnitType(unitType string) frame {
+	f.unitType = unitType
+	return f
+}
+
 // timestamp is a time in a display format and in a machine-readable format.
 type timestamp struct{ Text, Machine string }
 

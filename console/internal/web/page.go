@@ -55,8 +55,9 @@ type frame struct {
 	Now    time.Time
 	Data   any
 
-	zone  *time.Location
-	visit *Visit
+	unitType string
+	zone     *time.Location
+	visit    *Visit
 }
 
 // Show renders a full page with the given HTTP status. The argument name is the template file in pages/, without its extension.
@@ -74,7 +75,7 @@ func (v *Visit) Fragment(name string, data any) error {
 func (v *Visit) Render(status int, name, part, title string, data any) error {
 	f := frame{
 		Title: title, Environment: cmp.Or(v.Server.Environment, v.Request.Host),
-		Nav: v.navigation(), Done: doneText(v.Request.URL.Query().Get("done")), Form: v.CSRFToken,
+		Nav: v.navigation(), Done: doneText(v.Request.URL.Query().Get("done")), Form: v.CSRFToken, unitType: v.UnitType,
 		SignIn: v.hasSession() && name != "sign-in", Who: v.Name,
 		Zone: v.Zone.String(), Wanted: browserZoneName(v.Request), Again: v.mayReload(), Now: v.Server.Now().In(v.Zone), Data: data, zone: v.Zone, visit: v,
 	}

@@ -33,6 +33,8 @@ type Visit struct {
 	Name   string // the token's name, or SSOUser
 	Person string // the person who owns the token, or SSOUser
 
+	UnitType string // of the page's experiment or flag; pages without one speak of users
+
 	confirmation confirmation
 	Missing      MissingEvents     // set by the code that fetches the page's result
 	age          ResultAge         // likewise
