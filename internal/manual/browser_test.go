@@ -90,6 +90,17 @@ func TestSite_inChromium(t *testing.T) {
 			t.Errorf("the first results for %q are %q, which lack %s", query, results, want)
 		}
 	}
+	for query, want := range map[string]string{
+		"rollback":           "experiments/flags.html#rollback",
+		"undo flag change":   "experiments/flag-changes.html#audit-log-and-undo",
+		"What is a unit":     "concepts.html#term-unit",
+		"what are holdouts?": "concepts.html#term-holdout",
+		"holdout":            "experiments/layers.html#holdouts",
+	} {
+		if results := search(query); slices.Index(results, want) != 0 {
+			t.Errorf("the results for %q are %q, want %s first", query, results, want)
+		}
+	}
 	for _, query := range []string{"", "the", `(*\`, "zzzzzzzz", "XPD-D999"} {
 		if results := search(query); len(results) > 0 {
 			t.Errorf("the query %q has the results %q, want none", query, results)

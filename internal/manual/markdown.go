@@ -64,7 +64,11 @@ var (
 	findingCode = regexp.MustCompile(`^XPD-D\d+$`)
 )
 
-// addAnchors gives each heading the anchor that GitHub gives it. The table row of a finding gets the finding's code as its anchor.
+// termPrefix starts the anchor of a glossary's row.
+const termPrefix = "term-"
+
+// addAnchors gives each heading the anchor that GitHub gives it. The table row of a finding gets the finding's code as its anchor,
+// and the row of a glossary gets its term.
 func (d document) addAnchors() {
 	uses := map[string]int{}
 	add := func(n ast.Node, title string) {
@@ -78,8 +82,10 @@ func (d document) addAnchors() {
 		add(heading, d.textOf(heading))
 	}
 	for _, row := range findAll[*tableast.TableRow](d.root) {
-		if code := d.textOf(row.FirstChild()); findingCode.MatchString(code) {
-			add(row, code)
+		if title := d.textOf(row.FirstChild()); findingCode.MatchString(title) {
+			add(row, title)
+		} else if header := row.Parent().FirstChild(); d.textOf(header.FirstChild()) == "Term" {
+			add(row, termPrefix+title)
 		}
 	}
 }

@@ -24,6 +24,7 @@ type section struct {
 	Summary  string   `json:"summary"`            // the page's description in the table of contents; only a page's first section has it
 	Keywords string   `json:"keywords,omitempty"` // see keywordComment
 	Weight   float64  `json:"weight"`
+	IsTerm   bool     `json:"isTerm,omitempty"` // the section is a row of a glossary
 }
 
 // renderSearchIndex returns a script rather than JSON, because browsers let a local file load scripts but no data.
@@ -112,6 +113,7 @@ func (d document) splitSections(summary string) (sections []section) {
 			}
 			sections = append(sections, section{
 				Address: address(d.path) + "#" + anchor, Title: d.textOf(title), Passages: []string{}, Weight: searchWeight(d.path),
+				IsTerm: strings.HasPrefix(anchor, termPrefix),
 			})
 		}
 		if len(sections) == 0 {

@@ -54,7 +54,7 @@ func navSections() []navSection {
 		}},
 		{"Data", []navPage{
 			{"setup", "SDK set-up", readers, "sdks/setup.md", nil},
-			{"upload", "Upload data", []access.Role{access.RoleIngest, access.RoleExperimenter}, "data/import.md", nil},
+			{"upload", "Upload data", []access.Role{access.RoleIngest, access.RoleExperimenter}, "experiments/console-forms.md#uploading-files", nil},
 			{"feeds", "Feeds", operators, "data/feeds.md", nil},
 			{"tracking", "SQL tracking", operators, "sdks/sql.md", nil},
 			{"sinks", "Sinks", operators, "data/sinks.md", nil},

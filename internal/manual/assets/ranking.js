@@ -132,6 +132,14 @@ const searchManual = (() => {
     return [section.title, ...section.passages].some((passage) => passage.toLowerCase().includes(text)) ? 1.5 : 1;
   };
 
+  // termBonus puts a glossary's entry first if the query asks what its term means, and otherwise below the guides.
+  const termBonus = (section, query) => {
+    if (!section.isTerm) return 1;
+    const asked = /^(?:what(?:'s| is| are| does)|define|definition of|meaning of) (?:an? |the )?(.+?)(?: mean)?\W*$/i.exec(query)?.[1] ?? "";
+    const isAsked = (name) => termsOf(name).join() === termsOf(asked).join();
+    return asked && section.title.split(/[,()]/).some(isAsked) ? 4 : 0.3;
+  };
+
   // An option, an environment variable or the code of a finding is a name, whose single words mean nothing.
   const namePattern = /^(--[a-z][a-z\d-]*|(XPD|PGCTL)_[A-Z\d_]+|[Xx][Pp][Dd]-[Dd]\d{3})$/;
 
@@ -166,7 +174,7 @@ const searchManual = (() => {
       for (const [page, score] of scorePages(matches)) topicScores.set(page, (topicScores.get(page) ?? 0) + score);
     }
     const scored = [...matchesBySection].map(([section, matches]) => scoreSection(section, matches, topicScores.get(section.page)));
-    for (const result of scored) result.score *= exactBonus(result.section, query.toLowerCase());
+    for (const result of scored) result.score *= exactBonus(result.section, query.toLowerCase()) * termBonus(result.section, query);
     return { results: selectBest(scored), terms: new Set(concepts.flatMap((concept) => [...concept.phrases.keys()])) };
   };
 })();
