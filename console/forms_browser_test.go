@@ -10,6 +10,7 @@ import (
 
 	"github.com/chromedp/chromedp"
 
+	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/internal/testkit"
 )
 
@@ -20,7 +21,7 @@ func newFormTab(t *testing.T, h http.Handler) (run func(script, condition string
 	ctx := openChromium(t)
 	server := httptest.NewServer(h)
 	t.Cleanup(server.Close)
-	testkit.NoError(t, chromedp.Do(ctx, chromedp.Navigate(server.URL+"/console/static/icon.svg")))
+	testkit.NoError(t, chromedp.Do(ctx, chromedp.EmulateViewport(1400, 900), chromedp.Navigate(server.URL+"/console/static/icon.svg")))
 	return func(script, condition string) {
 		t.Helper()
 		const helpers = `const $ = (s) => document.querySelector(s), shows = (text) => document.body.innerText.includes(text),
@@ -73,4 +74,16 @@ func TestForms_keepInput_inChromium(t *testing.T) {
 	}
 	run(`window.left = true; history.back()`, `!window.left && $("#key").value == "" && !shows("restored")`)
 	run(`type("key", "private"); $("header form button").click()`, `$("#token") && !JSON.stringify(sessionStorage).includes("private")`)
+}
+
+func TestFlagPage_isCompact_inChromium(t *testing.T) {
+	t.Parallel()
+	s := newShop(t)
+	s.putChat(t, newBoolRule(`country == "US"`, false), experiment.FlagRule{Experiment: "trial"}, newBoolRule(`plan in ["pro", "team"] && age > 17`, true))
+	s.draftChatTest(t)
+	run := newFormTab(t, s.h)
+	const openEditors = `document.querySelectorAll("[name=editor][open]").length`
+	run(`location.href = "`+chatPage+`"`, `shows("Rule 3") && `+openEditors+` == 0 && $(".editor").getBoundingClientRect().bottom < innerHeight`)
+	run(`$(".rule-list li summary").click()`, `$("[name='rules[0].when']").checkVisibility()`)
+	run(`$(".rule-list li:nth-child(3) summary").click()`, `$("[name='rules[2].when']").checkVisibility() && `+openEditors+` == 1`)
 }

@@ -6,6 +6,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/xpd-platform/xpd/console"
 )
 
 var (
@@ -47,5 +49,14 @@ func TestNavigation_linksToTheManual(t *testing.T) {
 	}
 	if len(seen) < 18 || b.get("/console/overview").Code != http.StatusOK {
 		t.Errorf("the navigation leads to only %d pages, or the released URL of the overview is gone", len(seen))
+	}
+}
+
+func TestHeader_namesTheEnvironment(t *testing.T) {
+	t.Parallel()
+	api := newService(t)
+	for name, want := range map[string]string{"production": "production", "": "example.com"} {
+		page := newBrowser(t, api, func(o *console.Options) { o.Environment = name }).get("/console/flags").Body.String()
+		checkContains(t, page, "<title>Flags · "+want+" · xpd</title>", "Environment: </span>"+want)
 	}
 }

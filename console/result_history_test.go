@@ -79,6 +79,8 @@ func TestResult_dateRangeAndAbsoluteDifferences(t *testing.T) {
 		!strings.Contains(file, "first exposed at or after "+day) {
 		t.Errorf("the download has %s, want an exploratory difference of 10 points, and the date range", file)
 	}
+	checkContains(t, s.get(ranged+"&download=result.csv").Header().Get("Content-Disposition"), "range-result-from-"+day+"-to-"+day+".csv")
+	checkContains(t, s.readPageText(ranged+"&tab=health"), "first exposed at or after", "Show whole run")
 	checkContains(t, s.readPageText(page+"&from="+day+"&through=2020-01-01"), "Enter a date that is not before the first day.")
 
 	breakdown := "/console/experiments/range/breakdown?" + url.Values{"from": {day}, "through": {day}}.Encode()

@@ -34,3 +34,18 @@ func TestChangedVerdict(t *testing.T) {
 	checkSaved(t, owner.submitForm(page+"/conclusion", url.Values{"run": {"1"}, "conclusion": {"Late orders have removed the effect."}}))
 	checkOmits(t, outsider.readPageText(shared), warning)
 }
+
+func TestBiasedResult_hasNoGreenVerdict(t *testing.T) {
+	t.Parallel()
+	const page = "/console/experiments/biased?wait=1"
+	s := newShop(t)
+	d := s.startInOwnLayer(t, "biased", newBuyersMetric())
+	s.exposeUsers(t, "biased", "old", daysAgo(1), 600, 60)
+	s.exposeUsers(t, "biased", "new", daysAgo(1), 600, 300)
+	checkShows(t, s.get(page), `class="label better"`)
+	d.Treatments[1].Values = map[string]experiment.Value{"columns": experiment.IntValue(4)}
+	_, err := s.store.ReviseExperiment(experiment.WithNote(t.Context(), experiment.Note{AcceptBias: true}), d, 0)
+	testkit.NoError(t, err)
+	checkContains(t, s.readPageText(page), "Unreliable result", "better (unreliable)")
+	checkOmits(t, s.get(page).Body.String(), `class="label better"`)
+}

@@ -62,7 +62,7 @@ func installLayoutData(ctx context.Context, t *testing.T, cluster *localcluster.
 	return link.Path
 }
 
-// installDefinitions creates a segment, a shared metric, a flag, and a domain that requires approval.
+// installDefinitions creates a segment, a shared metric, a domain that requires approval, and a live, a deleted and a proposed flag.
 func installDefinitions(ctx context.Context, api *client.Client) error {
 	rule := `email.endsWith("@` + longWord + `.example") && country in ["DE", "AT", "CH"]`
 	_, errSegment := api.Targets().PutSegment(ctx, experiment.Segment{Key: longName, Description: "Staff of " + longOwner, Rule: rule}, 0)
@@ -79,7 +79,12 @@ func installDefinitions(ctx context.Context, api *client.Client) error {
 			{Value: experiment.StringValue("above"), Rollout: experiment.Rollout{Percent: new(12.5)}},
 		},
 	}, 0)
-	return errors.Join(errSegment, errDomain, errMetric, errFlag)
+	other := experiment.FlagDefinition{Key: "old." + longName, Owner: longOwner, Description: longWord, Default: experiment.BoolValue(false)}
+	_, errOld := api.Flags().Put(ctx, other, 0)
+	errDelete := api.Flags().Delete(ctx, other.Key, false)
+	other.Key, other.Rules = "new."+longName, []experiment.FlagRule{{When: rule, Domain: longName, Value: experiment.BoolValue(true)}}
+	_, errProposal := api.Flags().Put(ctx, other, 0)
+	return errors.Join(errSegment, errDomain, errMetric, errFlag, errOld, errDelete, errProposal)
 }
 
 // newLayoutTrial returns an experiment with three treatments, five metrics and many tags.

@@ -64,7 +64,7 @@ func (c *layoutCrawler) checkLinkedPages() {
 		"power?lift=10&experiment="+runningKey)
 	for _, feature := range []string{
 		"experiments/" + draftKey, "experiments/*/edit", "experiments/*/history", "experiments/*/breakdown", "experiments/*/steps/stop", "flags/" + longFlag,
-		"models/" + longName, "feeds/" + longName, "sinks", "leases", "cluster", "top", "access", "upload",
+		"models/" + longName, "feeds/" + longName, "sinks", "leases", "cluster", "top", "access", "upload", "approvals", "flags/*/restore",
 	} {
 		if !c.seen[feature] {
 			c.t.Errorf("no link leads to %s", feature)
