@@ -3,11 +3,14 @@ package console_test
 import (
 	"math"
 	"net/http"
+	"net/url"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/report/content"
 	"github.com/xpd-platform/xpd/stats/figure"
 )
@@ -47,4 +50,22 @@ func TestHistory(t *testing.T) {
 			t.Errorf("%s: %d, want %q in\n%s", path, w.Code, want, body)
 		}
 	}
+}
+
+func TestExperiment_restoresAnEarlierVersion(t *testing.T) {
+	t.Parallel()
+	const page = "/console/experiments/trial?tab=setup"
+	s := newShop(t)
+	s.createDraft(t, "trial", "", func(d *experiment.Definition) { d.Description, d.Eligible = "first", "vip" })
+	e, err := s.store.Experiment(t.Context(), "trial")
+	testkit.NoError(t, err)
+	e.Description, e.Eligible = "second", ""
+	_, err = s.store.ReviseExperiment(t.Context(), e.Definition, 0)
+	testkit.NoError(t, err)
+	form := s.findURL(t, page, `href="([^"]*)">Restore version 1<`)
+	checkSaved(t, s.resubmitForm(form, s.get(form), url.Values{"do": {"save"}}))
+	if e := s.applySteps(t, "trial", client.Start, client.Stop); e.Description != "first" || e.Eligible != "vip" {
+		t.Errorf("the restored definition is %+v", e.Definition)
+	}
+	checkOmits(t, s.readPageText(page), "Restore version 3", "Restore version 4")
 }

@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/xpd-platform/xpd/client"
@@ -116,11 +117,21 @@ func editExperiment(v *web.Visit) error {
 	if err != nil {
 		return err
 	}
-	d := draftOf(e, v.Zone)
-	if d.More, err = manifest.Rest(e.Definition, formFields()...); err != nil {
+	shown, notice := e, ""
+	if number, err := strconv.ParseInt(v.Request.URL.Query().Get("restore"), 10, 64); err == nil {
+		earlier, err := v.API.Versions().Get(ctx, e.Key, number)
+		if err != nil {
+			return err
+		}
+		shown.Definition, notice = *earlier.Definition, fmt.Sprintf("The form shows version %d. To restore that version, preview and save the changes.", number)
+	}
+	d := draftOf(shown, v.Zone)
+	if d.More, err = manifest.Rest(shown.Definition, formFields()...); err != nil {
 		return err
 	}
-	return showExperimentForm(v, newFormPage(d, &e, s))
+	p := newFormPage(d, &e, s)
+	p.Notice = notice
+	return showExperimentForm(v, p)
 }
 
 // newFormPage returns the form for d, with the choices that s offers. The experiment stored is nil if d is new.

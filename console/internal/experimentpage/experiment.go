@@ -75,7 +75,7 @@ func serveExperiment(v *web.Visit) error {
 		if err != nil {
 			return err
 		}
-		versions, err := loadVersions(v, e.Key, content.NamesOf(e.Definition))
+		versions, err := loadVersions(v, e)
 		if err != nil {
 			return err
 		}
@@ -121,7 +121,7 @@ func loadExperimentPage(v *web.Visit) (page experimentPage, err error) {
 	// Listing the versions can be slow, because the API may have to count units to detect a biasing edit.
 	page.VersionsLate = e.Run != nil && page.Versions == nil && v.TimeBudget() == web.BudgetWithScript
 	if err == nil && page.Versions == nil && !page.VersionsLate {
-		page.Versions, err = loadVersions(v, e.Key, content.NamesOf(e.Definition))
+		page.Versions, err = loadVersions(v, e)
 	}
 	return page, err
 }

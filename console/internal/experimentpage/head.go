@@ -11,7 +11,6 @@ import (
 	"github.com/xpd-platform/xpd/console/internal/launch"
 	"github.com/xpd-platform/xpd/console/internal/lifecycle"
 	"github.com/xpd-platform/xpd/console/internal/web"
-	"github.com/xpd-platform/xpd/report/content"
 )
 
 // The tabs of an experiment's page. The tabs for time series and breakdowns have their own paths.
@@ -48,7 +47,7 @@ func loadExperimentHead(v *web.Visit, e client.Experiment, tab string) (page exp
 		return page, err
 	}
 	if page.Rights, err = lifecycle.NewRightsPart(ctx, v, e); err == nil && isHeldBack(e) {
-		page.Versions, err = loadVersions(v, e.Key, content.NamesOf(e.Definition))
+		page.Versions, err = loadVersions(v, e)
 	}
 	return page, err
 }

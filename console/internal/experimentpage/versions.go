@@ -1,6 +1,8 @@
 package experimentpage
 
 import (
+	"fmt"
+	"net/url"
 	"slices"
 	"strings"
 
@@ -20,19 +22,30 @@ type version struct {
 
 	Title   string
 	Changes []changeview.Change
+
+	RestoreURL string // set if the next version has edited the definition, and the viewer may undo that
 }
 
-func loadVersions(v *web.Visit, key string, names content.Names) (out []version, err error) {
+func loadVersions(v *web.Visit, e client.Experiment) (out []version, err error) {
 	ctx, cancel := v.PageContext()
 	defer cancel()
-	versions, err := v.API.Versions().List(ctx, key)
-	for _, entry := range versions {
+	versions, err := v.API.Versions().List(ctx, e.Key)
+	names, mayEdit := content.NamesOf(e.Definition), v.MayChange(e.Owner) && e.State != experiment.StateArchived
+	for i, entry := range versions {
 		if entry.Author == results.AutomaticAuthor {
 			entry.Reason = names.Reason(entry.Reason)
 		}
 		out = append(out, newVersion(entry))
+		if mayEdit && i > 0 && slices.ContainsFunc(versions[i-1].Changes, isEdit) {
+			out[i].RestoreURL = fmt.Sprintf("%sexperiments/%s/edit?restore=%d", web.Root, url.PathEscape(e.Key), entry.Version)
+		}
 	}
 	return out, err
+}
+
+// isEdit reports whether c changes the definition, unlike a state transition.
+func isEdit(c experiment.Change) bool {
+	return !slices.Contains([]string{"state", "run", "switched_off", "outcome"}, c.Field)
 }
 
 func newVersion(v client.Version) version {
