@@ -46,7 +46,7 @@ func checkAudienceFields(node *yaml.Node) (err error) {
 		}
 	}
 	for i, child := range node.Content {
-		if node.Kind == yaml.MappingNode && i%2 == 1 && slices.Contains([]string{"default", "value"}, node.Content[i-1].Value) {
+		if node.Kind == yaml.MappingNode && i%2 == 1 && slices.Contains([]string{"default", "value", "safe_values"}, node.Content[i-1].Value) {
 			continue // A JSON value can have fields of any name.
 		}
 		err = cmp.Or(err, checkAudienceFields(child))

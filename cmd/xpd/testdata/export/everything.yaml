@@ -23,8 +23,8 @@ flags:
       - {experiment: button}
       - {value: true, domain: web, percent: 0.5, schedule: [{at: "2090-03-01T10:00:00+01:00", percent: 50}]}
       - {value: true, percent: 0, experiment: earlier}
-  - {key: Search, unit_type: device, default: "off"}
-  - {key: layout, default: {version: 12345678901234567890, listed: [], b: null, a: 1.0}}
+  - {key: Search, unit_type: device, default: "off", safe_values: ["off"]}
+  - {key: layout, default: {version: 12345678901234567890, listed: [], b: null, a: 1.0}, safe_values: [{percent: null, version: 12345678901234567890}]}
 experiments:
   - key: same
     layer: cart
