@@ -200,6 +200,6 @@ func (m editingScenario) upload(t *testing.T) {
 
 	const file = "segments:\n  - key: our_staff\n    description: %s\n"
 	m.do(t, "upload/definitions", selectFile(t, "shop.yaml", fmt.Sprintf(file, "All of us\n    rules: x")), press("Preview changes"), see("Line 4: rules"),
-		fill("Or paste the contents", fmt.Sprintf(file, "All of us")), press("Preview changes"), see(`+ description: "All of us"`), accessibleIfAxe(t), press("Apply"), see("Changes applied"))
+		fill("Or paste the contents", fmt.Sprintf(file, "All of us")), press("Preview changes"), see("change segment our_staff"), see(`"All of us"`), accessibleIfAxe(t), press("Apply"), see("Changes applied"))
 	m.do(t, "segments/our_staff", see("All of us"))
 }
