@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
+	"reflect"
 	"regexp"
 	"slices"
 	"strings"
@@ -12,8 +13,10 @@ import (
 // Differences compares the JSON forms of a and b, and returns one line for each field that differs.
 func Differences(a, b any) []string {
 	before, after := map[string]string{}, map[string]string{}
-	flatten("", toJSONValue(a), before)
-	flatten("", toJSONValue(b), after)
+	old, next := toJSONValue(a), toJSONValue(b)
+	flattenRules(old, next, before)
+	flatten("", old, before)
+	flatten("", next, after)
 	var out []string
 	for _, path := range slices.Sorted(maps.Keys(after)) {
 		switch old, ok := before[path]; {
@@ -29,6 +32,61 @@ func Differences(a, b any) []string {
 		}
 	}
 	return out
+}
+
+// flattenRules moves the rules of the flag old to into. A rule that next keeps or edits gets its index in next, so that an insertion or
+// a removal does not make all later rules differ. A removed rule is named by its old index.
+func flattenRules(old, next any, into map[string]string) {
+	oldFields, _ := old.(map[string]any)
+	nextFields, _ := next.(map[string]any)
+	oldRules, _ := oldFields["rules"].([]any)
+	nextRules, _ := nextFields["rules"].([]any)
+	delete(oldFields, "rules")
+	for i, k := range alignRules(oldRules, nextRules) {
+		path := fmt.Sprintf("rules[%d]", k)
+		if k < 0 {
+			path = fmt.Sprintf("rules[was %d]", i)
+		}
+		flatten(path, oldRules[i], into)
+	}
+}
+
+// scoreLikeness rates two rules by the fields that they have in common. One unchanged rule outweighs two rules that are merely alike.
+func scoreLikeness(old, next any) (n int) {
+	a, _ := old.(map[string]any)
+	b, _ := next.(map[string]any)
+	for _, name := range []string{"when", "value", "percent", "schedule", "domain"} {
+		if a["experiment"] == b["experiment"] && reflect.DeepEqual(a[name], b[name]) {
+			n++
+		}
+	}
+	return n * n
+}
+
+// alignRules returns the index in next of each old rule, or -1. It keeps the order, and pairs the rules that are most alike.
+func alignRules(old, next []any) (indexes []int) {
+	best := make([][]int, len(old)+1) // best[i][k] is the best score of old[i:] and next[k:]
+	for i := len(old); i >= 0; i-- {
+		best[i] = make([]int, len(next)+1)
+		for k := len(next) - 1; k >= 0 && i < len(old); k-- {
+			best[i][k] = max(best[i+1][k], best[i][k+1], best[i+1][k+1]+scoreLikeness(old[i], next[k]))
+		}
+	}
+	isPaired := func(i, k int) bool {
+		score := scoreLikeness(old[i], next[k])
+		return score > 0 && best[i][k] == best[i+1][k+1]+score
+	}
+	for i, k := 0, 0; i < len(old); {
+		switch {
+		case k < len(next) && isPaired(i, k):
+			indexes, i, k = append(indexes, k), i+1, k+1
+		case k < len(next) && best[i][k] == best[i][k+1]:
+			k++
+		default:
+			indexes, i = append(indexes, -1), i+1
+		}
+	}
+	return indexes
 }
 
 func toJSONValue(v any) any {
@@ -70,7 +128,7 @@ func flatten(path string, v any, into map[string]string) {
 }
 
 // valuePath matches the paths of the values of flags, parameters and factors.
-var valuePath = regexp.MustCompile(`^(default|rules\[\d+]\.value|(treatments\[[^]]+]\.)?values\..+|factors\[\d+]\.levels\[\d+])$`)
+var valuePath = regexp.MustCompile(`^(default|rules\[(was )?\d+]\.value|(treatments\[[^]]+]\.)?values\..+|factors\[\d+]\.levels\[\d+])$`)
 
 func encodeForTerminal(v any) string {
 	var b strings.Builder
