@@ -10,14 +10,14 @@ import (
 	"github.com/xpd-platform/xpd/internal/testkit"
 )
 
-// BenchmarkApply previews and applies a change of each of 300 flags, as one set and with one request for each step.
+// BenchmarkApply previews and applies a change of each of 1,000 flags, as one set and with one request for each step.
 func BenchmarkApply(b *testing.B) {
 	c := testkit.Must(client.New([]string{apitest.Serve(b, apitest.NewDB(b)).URL}, nil))(b)
 	round := 0
 	nextSet := func() manifest.Set {
 		round++
 		text := "flags:\n"
-		for i := range 300 {
+		for i := range 1000 {
 			text += fmt.Sprintf("- {key: f%d, default: false, rules: [{when: age < 18, value: false}, {value: true, percent: %d}]}\n", i, round%100)
 		}
 		set, _ := manifest.Parse("flags.yaml", []byte(text), nil)

@@ -44,6 +44,8 @@ const (
 	applyPath     = "/v1/apply"
 	maxApplyBytes = 16 << 20
 	applyTimeout  = 40 * time.Second // below the timeout of the Go client's slow calls
+
+	maxStepsDuration = 35 * time.Second
 )
 
 func (s *server) listApplyRoutes() []route.Route {

@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/google/uuid"
 
@@ -61,14 +62,9 @@ func (a *applier) apply(ctx context.Context, id uuid.UUID) (err error) {
 	if err != nil {
 		return describeFailure("", err)
 	}
-	outcomes := make([]string, len(steps))
-	for i, step := range steps {
-		taken, err := a.attemptStep(ctx, step)
-		if err != nil {
-			return describeFailure(step.What(), err)
-		}
-		taken.Warnings = append(a.warnAboutReplaced(step, merged.Replaced), taken.Warnings...)
-		a.result.Steps, outcomes[i] = append(a.result.Steps, taken), taken.Outcome
+	outcomes, err := a.takeSteps(ctx, steps, merged.Replaced)
+	if err != nil {
+		return err
 	}
 	if err := a.summarize(ctx); err != nil || experiment.NoteOf(ctx).DryRun {
 		return err
@@ -80,6 +76,25 @@ func (a *applier) apply(ctx context.Context, id uuid.UUID) (err error) {
 		return err
 	}
 	return tx.SaveReceipt(ctx, id, a.result)
+}
+
+// takeSteps adds the steps to the result, and returns their outcomes. It refuses a set that would run into the request's timeout, because
+// clients would repeat such a request.
+func (a *applier) takeSteps(ctx context.Context, steps []applyplan.Step, replaced map[string][]wire.Divergence) (outcomes []string, _ error) {
+	start := time.Now()
+	for i, step := range steps {
+		if time.Since(start) > maxStepsDuration {
+			return nil, problem.WrapInvalid(fmt.Errorf("nothing was changed, because only %d of the %d steps fit into %s: apply fewer files at a time",
+				i, len(steps), maxStepsDuration))
+		}
+		taken, err := a.attemptStep(ctx, step)
+		if err != nil {
+			return nil, describeFailure(step.What(), err)
+		}
+		taken.Warnings = append(a.warnAboutReplaced(step, replaced), taken.Warnings...)
+		a.result.Steps, outcomes = append(a.result.Steps, taken), append(outcomes, taken.Outcome)
+	}
+	return outcomes, nil
 }
 
 // refuseConflicts returns nil for a dry run, whose result lists the conflicts.

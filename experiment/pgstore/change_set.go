@@ -10,6 +10,7 @@ import (
 
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/experiment/internal/impact"
+	"github.com/xpd-platform/xpd/experiment/pgstore/internal/flagstore"
 	"github.com/xpd-platform/xpd/experiment/pgstore/internal/leases"
 	"github.com/xpd-platform/xpd/experiment/pgstore/internal/tables"
 	"github.com/xpd-platform/xpd/internal/dblock"
@@ -78,7 +79,7 @@ func (s *Store) writeSet(ctx context.Context, set *ChangeSet, mayYield bool, fn 
 	set.before.Version = version
 	set.Store = &Store{now: s.now, log: s.log, compiler: s.compiler, mayApprove: s.mayApprove, rewindMark: s.rewindMark, set: set}
 	set.Store.connectDefinitions(pgtx.Joined{Tx: set.tx})
-	if err := fn(ctx, set); err != nil {
+	if err := fn(flagstore.WithDecodeCache(ctx), set); err != nil {
 		return 0, err
 	}
 	switch {

@@ -47,8 +47,12 @@ func ReadAll(ctx context.Context, q tables.Querier) ([]experiment.FeatureFlag, e
 	if err != nil {
 		return nil, err
 	}
+	cache, _ := ctx.Value(decodedKey{}).(decodeCache)
 	return pgx.CollectRows(rows, func(r pgx.CollectableRow) (f experiment.FeatureFlag, err error) {
-		err = r.Scan(&f.FlagDefinition, &f.SwitchedOff, &f.Version, &f.ApprovedSafeValues)
+		var text string
+		if err = r.Scan(&text, &f.SwitchedOff, &f.Version, &f.ApprovedSafeValues); err == nil {
+			f.FlagDefinition, err = cache.decode(text)
+		}
 		return f, err
 	})
 }
