@@ -28,14 +28,21 @@ type stepRequest struct {
 // endsRun reports whether the step stops the run, changes the outcome of the stop, or replaces the run.
 func (st stepRequest) endsRun() bool { return st.To == experiment.StateStopped || st.NewRun }
 
+// parseVersion returns the version that the step expects, or 0. A kill switch expects none, because an edit by someone else must not
+// keep a harmful treatment alive.
+func (st stepRequest) parseVersion(r *http.Request) (int64, error) {
+	if st.SwitchOff {
+		return 0, nil
+	}
+	return parseIfMatch(r)
+}
+
 // handleTransition applies a life cycle transition. If the transition was already applied, it returns the experiment
 // unchanged.
 func (s *server) handleTransition(r *route.Request, key string, t experiment.Transition) (wire.Experiment, error) {
 	step := stepRequest{Step: t.Step, transition: t, hasOutcome: t.Step.To == experiment.StateStopped && r.ContentLength != 0}
-	version, err := parseIfMatch(r.Request)
-	if step.SwitchOff { // An edit by someone else must not keep a harmful treatment alive.
-		version = 0
-	} else if err != nil {
+	version, err := step.parseVersion(r.Request)
+	if err != nil {
 		return wire.Experiment{}, err
 	}
 	if step.NewRun && r.Header.Get("If-Match") == "" {

@@ -78,9 +78,7 @@ type Assessment struct {
 func Assess(c Change) Assessment {
 	out := Assessment{Impact: experiment.Impact{Flags: []experiment.FlagImpact{}}}
 	before, after := newSides(&c)
-	if before.isUrgent = isUrgentChange(before, after); c.Kind == KindFlag {
-		after.replacedFlag = before.flags[c.Key]
-	}
+	before.isUrgent, after.replacedFlag = isUrgentChange(before, after), before.findChangedFlag()
 	oldGuards, newGuards := c.Before.FlagApprovalDomains(), c.After.FlagApprovalDomains()
 	// Only an admin can end a domain's requirement, and needs no approver for that.
 	endsRequirement := c.Kind == KindDomain && experiment.SecondPersonFor(c.Key, c.After.Domains) == ""

@@ -62,9 +62,16 @@ func (s *side) isNewRule(f *experiment.FeatureFlag, r experiment.FlagRule) bool 
 	return len(listPeers(f.Rules)) > len(old) && !slices.ContainsFunc(old, func(o experiment.FlagRule) bool { return o.Value == r.Value })
 }
 
+// findChangedFlag returns the flag that is the subject of the change, or nil.
+func (s *side) findChangedFlag() *experiment.FeatureFlag {
+	if s.change.Kind != KindFlag {
+		return nil
+	}
+	return s.flags[s.change.Key]
+}
+
 // declaresSafeValue reports whether the change adds a safe value to a flag.
 func declaresSafeValue(before, after *side) bool {
-	old, next := before.flags[before.change.Key], after.flags[before.change.Key]
-	return before.change.Kind == KindFlag && next != nil &&
-		!all(next.SafeValues, func(v experiment.Value) bool { return old != nil && slices.Contains(old.SafeValues, v) })
+	old, next := before.findChangedFlag(), after.findChangedFlag()
+	return next != nil && !all(next.SafeValues, func(v experiment.Value) bool { return old != nil && slices.Contains(old.SafeValues, v) })
 }
