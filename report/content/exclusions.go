@@ -3,10 +3,9 @@ package content
 import (
 	"fmt"
 	"strings"
-
-	"github.com/xpd-platform/xpd/experiment"
 	"time"
 
+	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/internal/words"
 )
 
