@@ -46,9 +46,6 @@ func testFlagSnippets(t *testing.T, sdks ...string) {
 	b := newBrowser(t, api)
 	server := httptest.NewServer(b.h)
 	defer server.Close()
-	api.HandleFunc("GET /example/{flag}", func(w http.ResponseWriter, r *http.Request) {
-		_, _ = io.WriteString(w, "<!doctype html>"+extractSnippet(b.get(server.URL+"/console/setup?sdk=browser&flag="+r.PathValue("flag")).Body.String(), "code"))
-	})
 	for _, tt := range []struct{ key, fallback, value, want string }{
 		{"boolean", `false`, `true`, "true"},
 		{"string", `"it's \"</script>\""`, `"served"`, "served"},
@@ -60,6 +57,8 @@ func testFlagSnippets(t *testing.T, sdks ...string) {
 		testkit.NoError(t, d.Rules[0].Value.UnmarshalJSON([]byte(tt.value)))
 		_, err := api.store.Flags().Put(t.Context(), d, 0)
 		testkit.NoError(t, err)
+		code := extractSnippet(b.get(server.URL+"/console/setup?sdk=browser&flag="+tt.key).Body.String(), "code")
+		api.HandleFunc("GET /example/"+tt.key, func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "<!doctype html>"+code) })
 		for _, sdk := range sdks {
 			var output string
 			// On a busy machine, an SDK can reach its default timeout of one second and correctly show the fallback.
