@@ -149,3 +149,15 @@ func TestApply_draftStartsInPlaceOfAPromotedShippedRule(t *testing.T) {
 	o.want(200, "ann", "GET /v1/flags/f", "", `{"experiment":"test"}]`)
 	o.wantFlag("f", `"value":false`)
 }
+
+func TestApply_leavesAnEndedExperimentAlone(t *testing.T) {
+	t.Parallel()
+	const export = `{"exported":["experiment e","metric m"],"layers":[{"key":"l","unit_type":"user"}],"metrics":[{"key":"m","kind":"count","event":"%s"}],
+		"experiments":[{"key":"e","name":"%[1]s","layer":"l","metrics":[{"key":"m","shared":true}],
+		"treatments":[{"key":"a","control":true,"weight":1},{"key":"b","weight":1}]}]}`
+	o := newTeamNode(t)
+	o.want(200, "ann", applyRoute, fmt.Sprintf(export, "view"))
+	o.want(200, "bob", "POST /v1/experiments/e/archive", "")
+	o.want(200, "ann", applyRoute, fmt.Sprintf(export, "click"), "change metric m", `"cluster":"archived"`, `"author":"bob`)
+	o.want(200, "ann", "GET /v1/experiments/e", "", `"name":"view"`)
+}

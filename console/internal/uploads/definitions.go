@@ -136,8 +136,6 @@ func (p *definitionsPage) previewOrApply(v *web.Visit) error {
 	isConfirmed := v.ConfirmPreview(v.Posted("do") == "apply", p.Text, change.Digest)
 	switch {
 	case len(change.Conflicts) > 0:
-	case len(change.Steps) == 0 && p.Prefer == "": // The cluster only records the base of the next merge.
-		_, err = change.Apply(ctx)
 	case isConfirmed && p.Bias && !p.AcceptBias:
 		p.General = append(p.General, "Nothing was changed, because a step biases a running experiment. Accept the bias, or change the files.")
 	case isConfirmed:
@@ -156,7 +154,7 @@ func (p *definitionsPage) apply(ctx context.Context, change manifest.Change) err
 		p.Outcomes[step.Outcome] = append(p.Outcomes[step.Outcome], step.What)
 	}
 	if len(result.Steps) == 0 {
-		p.Outcomes[wire.StepApplied] = []string{"keep this environment's changes"}
+		p.Outcomes[wire.StepApplied] = []string{"record the files, so that the next upload brings only later changes"}
 	}
 	return nil
 }

@@ -61,12 +61,12 @@ func (m *setMerger) mergeExperiment(ctx context.Context, file wire.DeclaredExper
 // keepEndedExperiment leaves the definition of a stopped or archived experiment as it is, because the result is final. The record stays
 // too, so that the file's changes apply after a new run has started. The file can still archive the experiment.
 func (m *setMerger) keepEndedExperiment(ctx context.Context, file wire.DeclaredExperiment, stored *experiment.Experiment) (*wire.DeclaredExperiment, error) {
-	kept := wire.DeclaredExperiment{Definition: stored.Definition}
-	if file.State == experiment.StateArchived {
-		kept.State, file.State = file.State, ""
+	var archived *wire.DeclaredExperiment
+	if file.State == experiment.StateArchived && stored.State == experiment.StateStopped {
+		archived, file.State = &wire.DeclaredExperiment{Definition: stored.Definition, State: file.State}, ""
 	}
 	if isEqual, err := Experiments().Equal(m.convertToFileForm(*stored, file, nil), file); err != nil || isEqual {
-		return &kept, err
+		return archived, err
 	}
 	h, err := m.Histories.ReadHistory(ctx, applyplan.KindExperiment, file.Key)
 	d := wire.Divergence{Object: applyplan.KindExperiment + " " + file.Key, Cluster: string(stored.State), File: cmp.Or(string(file.State), "another definition")}
@@ -78,7 +78,7 @@ func (m *setMerger) keepEndedExperiment(ctx context.Context, file wire.DeclaredE
 		}
 	}
 	m.Kept = append(m.Kept, d)
-	return &kept, err
+	return archived, err
 }
 
 // convertToFileForm returns an experiment of the cluster as a file would have it, for comparison with file and base. Files refer to a
