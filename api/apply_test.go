@@ -3,6 +3,7 @@ package api_test
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -20,9 +21,9 @@ func exportOfFlag(percent int, more string) string {
 	return fmt.Sprintf(`{%s "exported":["flag f"],"flags":[{"key":"f","owner":"Team A","default":false,"rules":[{"value":true,"percent":%d}]}]}`, more, percent)
 }
 
-func (o teamNode) setPercent(who string, percent int) {
+func (o teamNode) setPercent(percent int) {
 	o.t.Helper()
-	o.want(200, who, "PUT /v1/flags/f?reason=errors", fmt.Sprintf(`{"owner":"Team A","default":false,"rules":[{"value":true,"percent":%d}]}`, percent))
+	o.want(200, "bob", "PUT /v1/flags/f?reason=errors", fmt.Sprintf(`{"owner":"Team A","default":false,"rules":[{"value":true,"percent":%d}]}`, percent))
 }
 
 func TestApply_previewSeesEarlierSteps(t *testing.T) {
@@ -52,7 +53,7 @@ func TestApply_keepsTheRightsOfEachRoute(t *testing.T) {
 	o.want(200, "olga", applyRoute, exportOfFlag(50, ""), `"applied"`)
 
 	// A viewer must not move the base of the merge, or the next apply would undo the rollback.
-	o.setPercent("bob", 0)
+	o.setPercent(0)
 	o.want(200, "vic", applyRoute, exportOfFlag(0, ""), `"steps":[]`)
 	o.want(200, "ann", applyRoute, exportOfFlag(50, ""), `"steps":[]`, `"kept"`)
 }
@@ -61,7 +62,7 @@ func TestApply_conflicts(t *testing.T) {
 	t.Parallel()
 	o := newTeamNode(t)
 	o.want(200, "ann", applyRoute, exportOfFlag(50, ""))
-	o.setPercent("bob", 0)
+	o.setPercent(0)
 	o.want(409, "ann", applyRoute, exportOfFlag(80, ""), "merge-conflict", "flag f: rule 1: changed here by bob", "(errors)")
 	o.want(200, "ann", applyRoute, exportOfFlag(80, `"prefer":"cluster",`), `"steps":[]`)
 	o.want(200, "ann", applyRoute, exportOfFlag(80, ""), `"steps":[]`, `"kept"`)
@@ -87,7 +88,7 @@ func TestApply_approvals(t *testing.T) {
 	o.want(200, "bob", "POST /v1/flags/f/approve", fmt.Sprintf(`{"proposal":%d}`, proposal.ID))
 
 	// The rollback restores the percentage of the last apply that needed no approval.
-	o.setPercent("bob", 10)
+	o.setPercent(10)
 	o.want(200, "ann", applyRoute, exportOfFlag(50, ""), `"steps":[]`, `"kept"`)
 }
 
@@ -100,12 +101,12 @@ func TestApply_confirmsOnlyThePreview(t *testing.T) {
 		return exportOfFlag(50, `"id":"7d0ad1ac-6c4d-4a4e-8a57-0c1f0a0f6f11","expect":"`+preview.Digest+`",`)
 	}
 	request := confirmPreview()
-	o.setPercent("bob", 20)
+	o.setPercent(20)
 	o.want(412, "ann", applyRoute, request, "has changed since the preview")
 
 	request = confirmPreview()
 	first := o.want(200, "ann", applyRoute, request, "change flag f")
-	o.setPercent("bob", 0)
+	o.setPercent(0)
 	if repeated := o.want(200, "ann", applyRoute, request); repeated != first {
 		t.Errorf("a repeated request returns %s, want %s", repeated, first)
 	}
@@ -121,9 +122,11 @@ func TestChangeTogether_blocksNeitherEnrollmentNorAKillSwitch(t *testing.T) {
 	switchedOff, attempts := make(chan error, 1), 0
 	err := o.Store.ChangeTogether(t.Context(), func(ctx context.Context, set *pgstore.ChangeSet) error {
 		if attempts++; attempts == 1 {
-			o.want(200, "web", "POST /v1/treatments", `{"unit":{"type":"user","id":"new"}}`, `"treatment"`)
+			if decisions, err := o.Store.Treatments(ctx, experiment.Unit{Type: "user", ID: "new"}, []string{"test"}); err != nil || decisions[0].Treatment == "" {
+				return errors.Join(err, errors.New("the unit was not enrolled"))
+			}
 			go func() {
-				_, err := o.Store.Flags().SetKillSwitch(t.Context(), "f", true)
+				_, err := o.Store.Flags().SetKillSwitch(ctx, "f", true)
 				switchedOff <- err
 			}()
 		}
@@ -160,4 +163,42 @@ func TestApply_leavesAnEndedExperimentAlone(t *testing.T) {
 	o.want(200, "bob", "POST /v1/experiments/e/archive", "")
 	o.want(200, "ann", applyRoute, fmt.Sprintf(export, "click"), "change metric m", `"cluster":"archived"`, `"author":"bob`)
 	o.want(200, "ann", "GET /v1/experiments/e", "", `"name":"view"`)
+}
+
+func TestApply_withdrawsWhatTheFilesHaveTakenBack(t *testing.T) {
+	t.Parallel()
+	o := newTeamNode(t)
+	withSegment := func(percent int, rule, more string) string {
+		return fmt.Sprintf(`{%s "merge":true,"segments":[{"key":"g","rule":%q}],
+			"flags":[{"key":"f","default":false,"rules":[{"when":"segment('g')","value":true,"percent":%d}]}]}`, more, rule, percent)
+	}
+	o.want(200, "ann", applyRoute, withSegment(10, "age > 50", ""))
+	o.guardEverything()
+	o.want(200, "ann", applyRoute, withSegment(100, "age > 5", ""), `"waiting"`)
+	o.want(200, "ann", applyRoute, withSegment(10, "age > 50", ""), "withdraw the waiting change of flag f")
+	o.want(200, "ann", applyRoute, withSegment(10, "age > 5", ""), `"waiting"`)
+	o.want(200, "ann", applyRoute, withSegment(10, "age > 50", ""), "withdraw the waiting change of segment g")
+	if body := o.want(200, "ann", "GET /v1/change-requests", "") + o.want(200, "ann", "GET /v1/flags/f", ""); strings.Contains(body, `"pending"`) || strings.Contains(body, `"proposal"`) {
+		t.Errorf("a change is still waiting: %s", body)
+	}
+
+	// A resolved conflict stays resolved while its change is waiting.
+	o.want(200, "bob", "PUT /v1/flags/f", `{"default":false,"rules":[{"when":"segment('g')","value":true,"percent":0}]}`)
+	o.want(409, "ann", applyRoute, withSegment(50, "age > 50", ""))
+	o.want(200, "ann", applyRoute, withSegment(50, "age > 50", `"prefer":"file",`), `"waiting"`)
+	o.want(200, "ann", applyRoute, withSegment(50, "age > 50", ""), `"waiting"`)
+}
+
+func TestApply_conflictsWithoutAChangeOfTheSamePart(t *testing.T) {
+	t.Parallel()
+	o := newTeamNode(t)
+	o.want(200, "bob", "PUT /v1/flags/f", `{"owner":"Team A","default":false,"rules":[{"when":"staff","value":false},{"value":true}]}`)
+	o.want(409, "ann", applyRoute, exportOfFlag(100, ""), "flag f: rule 1")
+
+	const unused, used = `{"merge":true,"segments":[{"key":"g"}]}`, `{%s"segments":[{"key":"g"},{"key":"h","rule":"segment(\"g\")"}]}`
+	o.want(200, "ann", applyRoute, unused)
+	o.want(204, "bob", "DELETE /v1/segments/g", "")
+	o.want(200, "ann", applyRoute, unused, `"steps":[]`)
+	o.want(409, "ann", applyRoute, fmt.Sprintf(used, `"merge":true,`), "needed by the segment h")
+	o.want(200, "ann", applyRoute, fmt.Sprintf(used, `"prefer":"file",`), "create segment g")
 }

@@ -7,6 +7,8 @@ CREATE TABLE applied_definition (
     applied         json,             -- the file's definition when the file last took effect
     waiting         json,             -- a later definition of the file, which had to wait for approval
     waiting_version bigint  NOT NULL, -- the version of the object at that time
+    waiting_id      bigint  NOT NULL, -- the proposal or change request that the apply stored, or 0
+    waiting_prefer  text    NOT NULL, -- the side that the apply preferred in conflicts
     PRIMARY KEY (object, is_exported)
 );
 

@@ -30,14 +30,20 @@ type ChangeSet struct {
 
 	Transaction interface {
 		promotion.Histories
+		applyRecords
 		ReadCluster(ctx context.Context) (applyplan.Cluster, error)
-		ReadRecords(ctx context.Context) ([]promotion.Record, error)
-		WriteRecords(ctx context.Context, records []promotion.Record) error
+		ClosePending(ctx context.Context, kind, key string, id int64) error
 		Attempt(ctx context.Context, fn func() (keep bool, err error)) error
 		Assess(ctx context.Context) ([]experiment.FlagImpact, error)
-		FindReceipt(ctx context.Context, id uuid.UUID) (result wire.ApplyResult, found bool, err error)
-		SaveReceipt(ctx context.Context, id uuid.UUID, result wire.ApplyResult) error
 	}
+}
+
+// applyRecords stores what an apply leaves for later applies.
+type applyRecords interface {
+	ReadRecords(ctx context.Context) ([]promotion.Record, error)
+	WriteRecords(ctx context.Context, records []promotion.Record) error
+	FindReceipt(ctx context.Context, id uuid.UUID) (result wire.ApplyResult, found bool, err error)
+	SaveReceipt(ctx context.Context, id uuid.UUID, result wire.ApplyResult) error
 }
 
 const (

@@ -62,8 +62,11 @@ func (a *applier) apply(ctx context.Context, id uuid.UUID) (err error) {
 	if err != nil {
 		return describeFailure("", err)
 	}
-	outcomes, err := a.takeSteps(ctx, steps, merged.Replaced)
+	setbacks, err := a.takeSteps(ctx, steps, merged.Replaced)
 	if err != nil {
+		return err
+	}
+	if err := a.withdrawAbandoned(ctx, merged.ListAbandoned(setbacks)); err != nil {
 		return err
 	}
 	if err := a.summarize(ctx); err != nil || experiment.NoteOf(ctx).DryRun {
@@ -72,16 +75,16 @@ func (a *applier) apply(ctx context.Context, id uuid.UUID) (err error) {
 	mayChange := func(kind, owner string) bool {
 		return checkKindRole(ctx, kind) == nil && access.CheckOwner(ctx, "", owner) == nil
 	}
-	if err := tx.WriteRecords(ctx, merged.ListRecords(records, steps, outcomes, mayChange)); err != nil || len(steps) == 0 {
+	if err := tx.WriteRecords(ctx, merged.ListRecords(records, setbacks, mayChange)); err != nil || len(a.result.Steps) == 0 {
 		return err
 	}
 	return tx.SaveReceipt(ctx, id, a.result)
 }
 
-// takeSteps adds the steps to the result, and returns their outcomes. It refuses a set that would run into the request's timeout, because
-// clients would repeat such a request.
-func (a *applier) takeSteps(ctx context.Context, steps []applyplan.Step, replaced map[string][]wire.Divergence) (outcomes []string, _ error) {
-	start := time.Now()
+// takeSteps adds the steps to the result, and returns the setbacks by object. It refuses a set that would run into the request's timeout,
+// because clients would repeat such a request.
+func (a *applier) takeSteps(ctx context.Context, steps []applyplan.Step, replaced map[string][]wire.Divergence) (map[string]promotion.Setback, error) {
+	start, setbacks := time.Now(), map[string]promotion.Setback{}
 	for i, step := range steps {
 		if time.Since(start) > maxStepsDuration {
 			return nil, problem.WrapInvalid(fmt.Errorf("nothing was changed, because only %d of the %d steps fit into %s: apply fewer files at a time",
@@ -92,9 +95,45 @@ func (a *applier) takeSteps(ctx context.Context, steps []applyplan.Step, replace
 			return nil, describeFailure(step.What(), err)
 		}
 		taken.Warnings = append(a.warnAboutReplaced(step, replaced), taken.Warnings...)
-		a.result.Steps, outcomes = append(a.result.Steps, taken), append(outcomes, taken.Outcome)
+		a.result.Steps = append(a.result.Steps, taken)
+		if _, hasSetback := setbacks[step.Object()]; hasSetback || taken.Outcome == wire.StepApplied {
+			continue
+		}
+		setback := promotion.Setback{IsTransition: step.IsTransition(), IsWaiting: taken.Outcome == wire.StepWaiting}
+		if setback.IsWaiting {
+			if setback.ID, err = a.set.Transaction.FindPending(ctx, step.Kind, step.Key); err != nil {
+				return nil, err
+			}
+		}
+		setbacks[step.Object()] = setback
 	}
-	return outcomes, nil
+	return setbacks, nil
+}
+
+// withdrawAbandoned ends the proposals and change requests of earlier applies that the steps have left open, although the files no longer
+// ask for them. An approval would otherwise make a change that no file has.
+func (a *applier) withdrawAbandoned(ctx context.Context, records []promotion.Record) error {
+	note := experiment.NoteOf(ctx)
+	ctx = experiment.WithNote(ctx, experiment.Note{Author: note.Author, Reason: "the applied files no longer have this change"})
+	for _, r := range records {
+		kind, key := applyplan.SplitName(r.Object)
+		id, err := a.set.Transaction.FindPending(ctx, kind, key)
+		if err != nil {
+			return err
+		}
+		if id != r.WaitingID {
+			continue
+		}
+		what := "withdraw the waiting change of " + r.Object
+		if err = checkKindRole(ctx, kind); err == nil {
+			err = a.set.Transaction.ClosePending(ctx, kind, key, id)
+		}
+		if err != nil {
+			return describeFailure(what, err)
+		}
+		a.result.Steps = append(a.result.Steps, wire.ApplyStep{What: what, Outcome: wire.StepApplied})
+	}
+	return nil
 }
 
 // refuseConflicts returns nil for a dry run, whose result lists the conflicts.
@@ -109,7 +148,7 @@ func refuseConflicts(ctx context.Context, conflicts []wire.Divergence) error {
 // warnAboutReplaced returns a warning for each change of the cluster that the object's first step replaces.
 func (a *applier) warnAboutReplaced(step applyplan.Step, replaced map[string][]wire.Divergence) (out []string) {
 	advice := wire.MergeAdvice
-	if a.request.Merge || slices.Contains(a.request.Exported, step.Object()) {
+	if a.request.Merge || a.request.Prefer != "" || slices.Contains(a.request.Exported, step.Object()) {
 		advice = ""
 	}
 	for _, d := range replaced[step.Object()] {

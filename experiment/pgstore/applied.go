@@ -28,9 +28,13 @@ func (set *ChangeSet) ReadCluster(ctx context.Context) (c applyplan.Cluster, err
 	return c, err
 }
 
+const recordsSQL = `
+SELECT object, is_exported, coalesce(applied::text, ''), coalesce(waiting::text, ''), waiting_version, waiting_id, waiting_prefer
+FROM applied_definition`
+
 // ReadRecords returns what earlier applies have recorded.
 func (set *ChangeSet) ReadRecords(ctx context.Context) ([]promotion.Record, error) {
-	rows, err := set.tx.Query(ctx, `SELECT object, is_exported, coalesce(applied::text, ''), coalesce(waiting::text, ''), waiting_version FROM applied_definition`)
+	rows, err := set.tx.Query(ctx, recordsSQL)
 	if err != nil {
 		return nil, err
 	}
@@ -38,17 +42,37 @@ func (set *ChangeSet) ReadRecords(ctx context.Context) ([]promotion.Record, erro
 }
 
 const writeRecordSQL = `
-INSERT INTO applied_definition (object, is_exported, applied, waiting, waiting_version)
-VALUES ($1, $2, nullif($3, '')::json, nullif($4, '')::json, $5)
-ON CONFLICT (object, is_exported) DO UPDATE SET applied = excluded.applied, waiting = excluded.waiting, waiting_version = excluded.waiting_version`
+INSERT INTO applied_definition (object, is_exported, applied, waiting, waiting_version, waiting_id, waiting_prefer)
+VALUES ($1, $2, nullif($3, '')::json, nullif($4, '')::json, $5, $6, $7)
+ON CONFLICT (object, is_exported) DO UPDATE
+SET applied = excluded.applied, waiting = excluded.waiting, waiting_version = $5, waiting_id = $6, waiting_prefer = $7`
 
 // WriteRecords replaces the records of the same objects.
 func (set *ChangeSet) WriteRecords(ctx context.Context, records []promotion.Record) error {
 	var b pgx.Batch
 	for _, r := range records {
-		b.Queue(writeRecordSQL, r.Object, r.IsExported, r.Applied, r.Waiting, r.WaitingVersion)
+		b.Queue(writeRecordSQL, r.Object, r.IsExported, r.Applied, r.Waiting, r.WaitingVersion, r.WaitingID, r.WaitingPrefer)
 	}
 	return set.tx.SendBatch(ctx, &b).Close()
+}
+
+const findPendingSQL = `
+SELECT coalesce(
+	(SELECT id FROM feature_flag_proposal WHERE $1 = 'flag' AND key = $2 AND NOT approved),
+	(SELECT max(id) FROM change_request WHERE $1 <> 'flag' AND kind = $1 AND key = $2 AND status = 'pending' AND topic = ''), 0)`
+
+// FindPending implements promotion.Histories.
+func (set *ChangeSet) FindPending(ctx context.Context, kind, key string) (id int64, err error) {
+	err = set.tx.QueryRow(ctx, findPendingSQL, kind, key).Scan(&id)
+	return id, err
+}
+
+// ClosePending ends the proposal or change request that FindPending has returned.
+func (set *ChangeSet) ClosePending(ctx context.Context, kind, key string, id int64) error {
+	if kind == applyplan.KindFlag {
+		return set.Store.flags.Reject(ctx, key)
+	}
+	return set.Store.impacts.RejectRequest(ctx, id)
 }
 
 // ReadHistory implements promotion.Histories.

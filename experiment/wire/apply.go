@@ -30,7 +30,7 @@ type ApplyOptions struct {
 	// The objects that xpd export has written, such as "flag new_search". They are merged with the changes made in this cluster.
 	Exported []string `json:"exported,omitempty"`
 	Merge    bool     `json:"merge,omitempty"` // Merge the other objects too, instead of replacing the cluster's definitions.
-	// The side that wins where both sides have changed the same part. If absent, such a conflict refuses the set.
+	// The side that wins where both sides have changed the same part. It implies merge. If absent, a conflict refuses the set.
 	Prefer string `json:"prefer,omitempty" jsonschema:"enum=file,enum=cluster"`
 	Expect string `json:"expect,omitempty"` // The digest of a dry run. The set is refused if it would now have another effect.
 	ID     string `json:"id,omitempty"`     // A UUID. For a day, a request with the same ID returns the first result and changes nothing.

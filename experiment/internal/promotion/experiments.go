@@ -18,7 +18,7 @@ func (m *setMerger) mergeExperiments(ctx context.Context) error {
 			stored = &m.Cluster.Experiments[i]
 		}
 		merge := m.mergeExperiment
-		if stored != nil && !stored.State.OwnsSlots() && (m.Merge || slices.Contains(m.Exported, applyplan.KindExperiment+" "+file.Key)) {
+		if stored != nil && !stored.State.OwnsSlots() && m.isMerged(applyplan.KindExperiment+" "+file.Key) {
 			merge = m.keepEndedExperiment
 		}
 		merged, err := merge(ctx, file, stored)

@@ -12,7 +12,10 @@ import (
 // Flags returns the rules for flags. states has the state of each of the cluster's experiments, except for the drafts that the files
 // declare: the rules of the other experiments follow what happens to the experiment in this cluster.
 func Flags(states map[string]experiment.State, now time.Time) Kind[experiment.FlagDefinition] {
-	return Kind[experiment.FlagDefinition]{lists: []list{{
+	review := func(o Object[experiment.FlagDefinition], m Merged[experiment.FlagDefinition], prefer Side) Merged[experiment.FlagDefinition] {
+		return reviewFlag(o, m, prefer, now)
+	}
+	return Kind[experiment.FlagDefinition]{review: review, lists: []list{{
 		field: "rules", noun: "rule", numbered: true, identify: identifyRules,
 		describe: func(value string) string { return decode[experiment.FlagRule](value).Describe() },
 		review: func(d threeway.Difference, past []string, hasRecord bool) threeway.Verdict {
@@ -20,7 +23,7 @@ func Flags(states map[string]experiment.State, now time.Time) Kind[experiment.Fl
 			switch {
 			case isDecided:
 				return verdict
-			case !hasRecord && undoesRollback(d, past, now):
+			case !hasRecord && (replacesAudience(d) || undoesRollback(d, past, now)):
 				return threeway.Conflict
 			}
 			return d.Verdict
@@ -46,6 +49,13 @@ func reviewExperimentRule(d threeway.Difference, states map[string]experiment.St
 		return d.Verdict, true
 	}
 	return threeway.KeepOurs, true
+}
+
+// replacesAudience reports whether the file removes a rule, or changes its condition. Without a record, the rule may be an exclusion that
+// only the cluster has ever had.
+func replacesAudience(d threeway.Difference) bool {
+	cluster, file := decode[experiment.FlagRule](d.Ours), decode[experiment.FlagRule](d.Theirs)
+	return d.Ours != "" && !cluster.IsExperiment() && (d.Theirs == "" || cluster.When != file.When)
 }
 
 // undoesRollback reports whether the file would undo the last change of a rule in the cluster, or raise a percentage that the

@@ -13,10 +13,10 @@ func Fields[T any]() Kind[T] {
 	return Kind[T]{ignored: []string{"version", "created_at", "updated_at", "listed"}}
 }
 
-// reviewRestoration is the usual list.review. Without a record, a file must not restore the value that a part had before its last
-// change in the cluster, which may have been a rollback.
+// reviewRestoration is the usual list.review. Without a record, a file must neither remove a part, nor restore the value that the part had
+// before its last change in the cluster, which may have been a rollback.
 func reviewRestoration(d threeway.Difference, past []string, hasRecord bool) threeway.Verdict {
-	if previous, ok := findPrevious(past); !hasRecord && ok && previous == d.Theirs {
+	if previous, ok := findPrevious(past); !hasRecord && (d.Theirs == "" || ok && previous == d.Theirs) {
 		return threeway.Conflict
 	}
 	return d.Verdict

@@ -45,6 +45,7 @@ type Object[T any] struct {
 
 	History  []Version[T] // the cluster's versions, oldest first, also of a deleted object
 	Deletion Change       // the deletion, if Cluster is nil
+	NewUser  string       // the name of a definition that has begun to refer to the object, if there is one
 }
 
 // Divergence is a part of a definition in which a change in the cluster differs from the file.
@@ -66,6 +67,9 @@ type Merged[T any] struct {
 type Kind[T any] struct {
 	ignored []string // the fields that belong to one cluster
 	lists   []list
+
+	// review, if not nil, can replace the result of merging the parts of an existing object.
+	review func(o Object[T], m Merged[T], prefer Side) Merged[T]
 }
 
 // list is a field whose elements merge separately.
@@ -106,7 +110,11 @@ func (k Kind[T]) Merge(o Object[T], prefer Side) (Merged[T], error) {
 		merged[i] = m.mergeList(l, copies)
 	}
 	definition, err := k.join(merged)
-	return Merged[T]{Definition: &definition, Divergences: m.divergences}, err
+	result := Merged[T]{Definition: &definition, Divergences: m.divergences}
+	if err == nil && k.review != nil {
+		result = k.review(o, result, prefer)
+	}
+	return result, err
 }
 
 // mergeDeletion merges a file with an object that the cluster has deleted, or has never had.
@@ -120,9 +128,13 @@ func (k Kind[T]) mergeDeletion(o Object[T], prefer Side) (Merged[T], error) {
 		if err != nil {
 			return Merged[T]{}, err
 		}
-		d.File, d.IsConflict = "changed", !isUnchanged
-		if isUnchanged {
-			d.File = "defined"
+		switch {
+		case !isUnchanged:
+			d.File = "changed"
+		case o.NewUser != "":
+			d.File = "needed by the " + o.NewUser
+		default:
+			d.IsConflict = false
 		}
 	}
 	if d.IsConflict && prefer == PreferFile {

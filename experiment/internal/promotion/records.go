@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/xpd-platform/xpd/experiment/wire"
 	"github.com/xpd-platform/xpd/internal/applyplan"
 )
 
@@ -20,6 +19,13 @@ type Record struct {
 	Applied        string // the file's definition when the file last took effect
 	Waiting        string // a later definition of the file, which had to wait for approval
 	WaitingVersion int64  // the version of the object at that time
+	WaitingID      int64  // the proposal or change request, if the apply has stored one
+	WaitingPrefer  string // the side that the apply preferred in conflicts
+}
+
+// withApplied returns r after the given definition has taken effect.
+func (r Record) withApplied(definition string) Record {
+	return Record{Object: r.Object, IsExported: r.IsExported, Applied: definition}
 }
 
 type recordKey struct {
@@ -54,6 +60,9 @@ func decodeRecord[T any](text string) (definition *T, _ error) {
 type entry struct {
 	Record
 
+	prefer    Side
+	isPending bool // the proposal or change request of the record is still open
+
 	owner   string
 	version int64  // the cluster's latest version before the apply
 	file    string // the file's definition
@@ -61,27 +70,40 @@ type entry struct {
 	withoutState string
 }
 
-// ListRecords returns the records that differ from earlier after the steps had the given outcomes. It omits the objects for which
-// mayChange returns false, because a record decides what the next apply keeps.
-func (r Result) ListRecords(earlier []Record, steps []applyplan.Step, outcomes []string, mayChange func(kind, owner string) bool) (records []Record) {
+// ListAbandoned returns the records whose proposal or change request was open before the apply, although the file no longer asks for it.
+func (r Result) ListAbandoned(setbacks map[string]Setback) (records []Record) {
+	for _, e := range r.entries {
+		if e.isPending && e.Waiting != e.file && !setbacks[e.Object].IsWaiting {
+			records = append(records, e.Record)
+		}
+	}
+	return records
+}
+
+// Setback is the first step of an object that has not taken effect.
+type Setback struct {
+	IsTransition bool
+	IsWaiting    bool  // otherwise the step was deferred
+	ID           int64 // of the proposal or change request of a waiting step
+}
+
+// ListRecords returns the records that differ from earlier after the steps. setbacks is indexed by object. ListRecords omits the objects for
+// which mayChange returns false, because a record decides what the next apply keeps.
+func (r Result) ListRecords(earlier []Record, setbacks map[string]Setback, mayChange func(kind, owner string) bool) (records []Record) {
 	isStored := map[Record]bool{}
 	for _, record := range earlier {
 		isStored[record] = true
 	}
-	firstPending := map[string]int{}
-	for i, step := range slices.Backward(steps) {
-		if outcomes[i] != wire.StepApplied {
-			firstPending[step.Object()] = i
-		}
-	}
 	for _, e := range r.entries {
-		switch i, isPending := firstPending[e.Object]; {
-		case !isPending:
-			e.Applied, e.Waiting, e.WaitingVersion = e.file, "", 0
-		case steps[i].IsTransition():
-			e.Applied, e.Waiting, e.WaitingVersion = e.withoutState, e.file, e.version
-		case outcomes[i] == wire.StepWaiting:
-			e.Waiting, e.WaitingVersion = e.file, e.version
+		setback, hasSetback := setbacks[e.Object]
+		switch {
+		case !hasSetback:
+			e.Record = e.withApplied(e.file)
+		case setback.IsTransition:
+			e.Record = e.withApplied(e.withoutState)
+		}
+		if setback.IsTransition || setback.IsWaiting {
+			e.Waiting, e.WaitingVersion, e.WaitingID, e.WaitingPrefer = e.file, e.version, setback.ID, string(e.prefer)
 		}
 		if kind, _ := applyplan.SplitName(e.Object); !isStored[e.Record] && e.Applied+e.Waiting != "" && mayChange(kind, e.owner) {
 			records = append(records, e.Record)

@@ -23,9 +23,12 @@ type History struct {
 	Deletion Change // the last deletion, if there was one
 }
 
-// Histories reads the past of objects. An unknown object has an empty history.
+// Histories reads the past of objects.
 type Histories interface {
+	// ReadHistory returns an empty history for an unknown object.
 	ReadHistory(ctx context.Context, kind, key string) (History, error)
+	// FindPending returns the ID of the proposal or change request for the object's definition, or 0.
+	FindPending(ctx context.Context, kind, key string) (int64, error)
 }
 
 // Input is what MergeSet compares.
@@ -54,6 +57,7 @@ func MergeSet(ctx context.Context, in Input) (Result, error) {
 	for _, r := range in.Records {
 		m.records[recordKey{r.Object, r.IsExported}] = r
 	}
+	m.newUsers = m.findNewUsers()
 	m.Set.Layers = in.Layers // A layer cannot change.
 	for _, merge := range []func(context.Context) error{m.mergeFields, m.mergeFlags, m.mergeExperiments} {
 		if err := merge(ctx); err != nil {
@@ -67,7 +71,13 @@ type setMerger struct {
 	Input
 	Result
 
-	records map[recordKey]Record
+	records  map[recordKey]Record
+	newUsers map[string]string
+}
+
+// isMerged reports whether the request asks to merge an object.
+func (m *setMerger) isMerged(object string) bool {
+	return m.Merge || m.Prefer != "" || slices.Contains(m.Exported, object)
 }
 
 // subject is one object of a set.
@@ -163,7 +173,14 @@ func mergeObject[T any](ctx context.Context, m *setMerger, s subject[T]) (*T, er
 	if err != nil {
 		return nil, fmt.Errorf("encode the %s: %w", s.name(), err)
 	}
-	e := entry{Record: m.findRecord(s.name()), owner: s.owner, version: s.version, file: string(file)}
+	e := entry{Record: m.findRecord(s.name()), owner: s.owner, version: s.version, file: string(file), prefer: Side(m.Prefer)}
+	if e.WaitingID != 0 {
+		id, err := m.Histories.FindPending(ctx, s.kind, s.key)
+		if err != nil {
+			return nil, err
+		}
+		e.isPending = id == e.WaitingID
+	}
 	defer func() { m.entries = append(m.entries, e) }()
 	if s.cluster != nil {
 		if isEqual, err := s.rules.Equal(*s.cluster, s.file); err != nil || isEqual {
@@ -174,17 +191,21 @@ func mergeObject[T any](ctx context.Context, m *setMerger, s subject[T]) (*T, er
 	if err != nil {
 		return nil, fmt.Errorf("read the history of the %s: %w", s.name(), err)
 	}
-	isMerged := m.Merge || e.IsExported
-	merged, err := s.rules.Merge(o, Side(m.Prefer))
+	if e.prefer == "" && e.Waiting == e.file && e.isPending { // The same change is still waiting, so its conflicts are resolved.
+		e.prefer = Side(e.WaitingPrefer)
+	}
+	isMerged := m.isMerged(s.name())
+	o.NewUser = m.newUsers[s.name()]
+	merged, err := s.rules.Merge(o, e.prefer)
 	if err != nil {
 		return nil, fmt.Errorf("merge the %s: %w", s.name(), err)
 	}
 	for _, d := range merged.Divergences {
 		out := wire.Divergence{Object: s.name(), Part: d.Part, Cluster: d.Cluster, File: d.File, Author: d.Author, Reason: d.Reason, At: d.At.UTC()}
 		switch {
-		case !isMerged, d.IsConflict && Side(m.Prefer) == PreferFile:
+		case !isMerged, d.IsConflict && e.prefer == PreferFile:
 			m.Replaced[s.name()] = append(m.Replaced[s.name()], out)
-		case d.IsConflict && m.Prefer == "":
+		case d.IsConflict && e.prefer == "":
 			m.Conflicts = append(m.Conflicts, out)
 		default:
 			m.Kept = append(m.Kept, out)
@@ -231,6 +252,6 @@ func readObject[T any](ctx context.Context, histories Histories, s subject[T], e
 	if tookEffect, err := s.rules.TookEffect(o.Base, *waiting, later); err != nil || !tookEffect {
 		return o, err
 	}
-	e.Applied, e.Waiting, e.WaitingVersion = e.Waiting, "", 0
+	e.Record = e.withApplied(e.Waiting)
 	return read()
 }

@@ -57,7 +57,7 @@ type Apply struct {
 	Timeout time.Duration `default:"5m" placeholder:"DURATION" help:"Maximum time to wait."`
 
 	Merge  bool   `help:"Keep what has changed only in the cluster since the last apply. This is the default for exported files."`
-	Prefer string `enum:",file,cluster" default:"" placeholder:"SIDE" help:"Resolve the conflicts of a merge: file or cluster. Changes that do not conflict are merged as usual."`
+	Prefer string `enum:",file,cluster" default:"" placeholder:"SIDE" help:"Merge, and let this side win the conflicts: file or cluster. Changes that do not conflict are merged as usual."`
 
 	AcceptBias bool   `help:"Allow changes that make new units incomparable with earlier units. Every report then shows a warning."`
 	Reason     string `placeholder:"TEXT" help:"Reason for the change, recorded in the version history of each changed object."`
