@@ -202,3 +202,24 @@ func TestApply_conflictsWithoutAChangeOfTheSamePart(t *testing.T) {
 	o.want(409, "ann", applyRoute, fmt.Sprintf(used, `"merge":true,`), "needed by the segment h")
 	o.want(200, "ann", applyRoute, fmt.Sprintf(used, `"prefer":"file",`), "create segment g")
 }
+
+// Staging makes its winner the default, although production has decided against that value outside the flag's rules.
+func TestApply_conflictsWithKillSwitchesAndOutcomes(t *testing.T) {
+	t.Parallel()
+	const export = `{%s "exported":["flag f"],"flags":[{"key":"f","default":%t}]}`
+	for request, c := range map[string]struct{ body, want string }{
+		"POST /v1/flags/f/switch-off":          {"", "switched off"},
+		"POST /v1/experiments/test/switch-off": {"", "new of the experiment test is switched off"},
+		"POST /v1/experiments/test/stop":       {"{}", "was not shipped"},
+		"POST /v1/experiments/test/ship":       {`{"treatment":"new","percent":0}`, "is not fully rolled out"},
+	} {
+		o := newTeamNode(t)
+		o.want(200, "ann", applyRoute, fmt.Sprintf(export, "", false))
+		o.createExperimentOn("ann", "test", "", "f", "false", "true")
+		o.want(200, "ann", "POST /v1/experiments/test/start", "")
+		o.want(200, "bob", request, c.body)
+		o.want(409, "ann", applyRoute, fmt.Sprintf(export, "", true), "changed here by bob", c.want)
+		o.want(200, "ann", applyRoute, fmt.Sprintf(export, `"prefer":"cluster",`, true), `"steps":[]`)
+		o.want(200, "ann", applyRoute, fmt.Sprintf(export, "", true), `"steps":[]`)
+	}
+}

@@ -68,16 +68,11 @@ func (m *setMerger) keepEndedExperiment(ctx context.Context, file wire.DeclaredE
 	if isEqual, err := Experiments().Equal(m.convertToFileForm(*stored, file, nil), file); err != nil || isEqual {
 		return archived, err
 	}
-	h, err := m.Histories.ReadHistory(ctx, applyplan.KindExperiment, file.Key)
-	d := wire.Divergence{Object: applyplan.KindExperiment + " " + file.Key, Cluster: string(stored.State), File: cmp.Or(string(file.State), "another definition")}
-	for _, v := range slices.Backward(h.Versions) {
-		if e, _ := v.Definition.(experiment.Experiment); e.State == stored.State {
-			d.Author, d.Reason, d.At = v.Author, v.Reason, v.At.UTC()
-		} else {
-			break
-		}
-	}
-	m.Kept = append(m.Kept, d)
+	change, err := m.findChange(ctx, applyplan.KindExperiment, file.Key, func(v any) bool { e, _ := v.(experiment.Experiment); return e.State == stored.State })
+	m.Kept = append(m.Kept, wire.Divergence{
+		Object: applyplan.KindExperiment + " " + file.Key, Cluster: string(stored.State), File: cmp.Or(string(file.State), "another definition"),
+		Author: change.Author, Reason: change.Reason, At: change.At.UTC(),
+	})
 	return archived, err
 }
 

@@ -11,11 +11,8 @@ import (
 
 // Flags returns the rules for flags. states has the state of each of the cluster's experiments, except for the drafts that the files
 // declare: the rules of the other experiments follow what happens to the experiment in this cluster.
-func Flags(states map[string]experiment.State, now time.Time) Kind[experiment.FlagDefinition] {
-	review := func(o Object[experiment.FlagDefinition], m Merged[experiment.FlagDefinition], prefer Side) Merged[experiment.FlagDefinition] {
-		return reviewFlag(o, m, prefer, now)
-	}
-	return Kind[experiment.FlagDefinition]{review: review, lists: []list{{
+func Flags(states map[string]experiment.State, now time.Time, holds ...Hold) Kind[experiment.FlagDefinition] {
+	return Kind[experiment.FlagDefinition]{review: flagReview{holds, now}.review, lists: []list{{
 		field: "rules", noun: "rule", numbered: true, identify: identifyRules,
 		describe: func(value string) string { return decode[experiment.FlagRule](value).Describe() },
 		review: func(d threeway.Difference, past []string, hasRecord bool) threeway.Verdict {

@@ -121,36 +121,53 @@ func keepValues(cluster, merged experiment.FlagDefinition) experiment.FlagDefini
 	return merged
 }
 
-// reviewFlag turns a merge into a conflict of all rules if the merged rules would undo a change of the cluster.
-func reviewFlag(o Object[experiment.FlagDefinition], m Merged[experiment.FlagDefinition], prefer Side, now time.Time) Merged[experiment.FlagDefinition] {
+// flagReview turns a merge into a conflict of all rules if the merged rules would undo a decision of the cluster.
+type flagReview struct {
+	holds []Hold
+	now   time.Time
+}
+
+func (r flagReview) review(o Object[experiment.FlagDefinition], m Merged[experiment.FlagDefinition], prefer Side) Merged[experiment.FlagDefinition] {
+	conflict := r.findConflict(o, m)
+	isReported := slices.ContainsFunc(m.Divergences, func(d Divergence) bool { return d.IsConflict })
+	if conflict != nil && prefer != PreferFile {
+		m.Definition = new(keepValues(*o.Cluster, *m.Definition))
+	}
+	if conflict != nil && (prefer != PreferFile || !isReported) {
+		m.Divergences = append(m.Divergences, *conflict)
+	}
+	return m
+}
+
+func (r flagReview) findConflict(o Object[experiment.FlagDefinition], m Merged[experiment.FlagDefinition]) *Divergence {
+	conflict := &Divergence{Part: "the effect of the rules", Cluster: describeValues(*o.Cluster), File: describeValues(o.File), IsConflict: true}
+	undoes := func(earlier experiment.FlagDefinition) bool {
+		return undoesChange(earlier, *o.Cluster, *m.Definition, r.now)
+	}
+	for _, h := range r.holds {
+		if h.isLifted(*o.Cluster, *m.Definition, undoes) {
+			conflict.Change, conflict.Cluster = h.Change, h.Text+", "+conflict.Cluster
+			return conflict
+		}
+	}
 	var earlier []experiment.FlagDefinition
 	if o.Base != nil {
 		earlier = append(earlier, *o.Base)
-	} else {
+	} else if slices.ContainsFunc(m.Divergences, func(d Divergence) bool { return strings.Contains(d.Part, "rule") || d.Part == "default" }) {
 		for _, v := range o.History[max(0, len(o.History)-maxEarlierFlags):] {
 			earlier = append(earlier, v.Definition)
 		}
 	}
-	hasDiverged := slices.ContainsFunc(m.Divergences, func(d Divergence) bool { return strings.Contains(d.Part, "rule") || d.Part == "default" })
-	isUndone := func(f experiment.FlagDefinition) bool { return undoesChange(f, *o.Cluster, *m.Definition, now) }
-	if o.Base == nil && !hasDiverged || !slices.ContainsFunc(earlier, isUndone) {
-		return m
+	if !slices.ContainsFunc(earlier, undoes) {
+		return nil
 	}
-	conflict := Divergence{Part: "the effect of the rules", Cluster: describeValues(*o.Cluster), File: describeValues(o.File), IsConflict: true}
 	for _, v := range slices.Backward(o.History) {
 		if describeValues(v.Definition) != conflict.Cluster {
 			break
 		}
 		conflict.Change = v.Change
 	}
-	isReported := slices.ContainsFunc(m.Divergences, func(d Divergence) bool { return d.IsConflict })
-	if prefer != PreferFile {
-		m.Definition = new(keepValues(*o.Cluster, *m.Definition))
-	}
-	if prefer != PreferFile || !isReported {
-		m.Divergences = append(m.Divergences, conflict)
-	}
-	return m
+	return conflict
 }
 
 // maxEarlierFlags limits the versions that stand in for a missing record of an earlier apply.

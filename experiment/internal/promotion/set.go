@@ -155,6 +155,11 @@ func (m *setMerger) mergeFlags(ctx context.Context) error {
 		}
 		if f := stored[file.Key]; f != nil {
 			s.cluster, s.version, s.owner = &f.FlagDefinition, f.Version, f.Owner
+			holds, err := m.listHolds(ctx, f)
+			if err != nil {
+				return err
+			}
+			s.rules = Flags(states, m.Now, holds...)
 		}
 		definition, err := mergeObject(ctx, m, s)
 		if err != nil {
