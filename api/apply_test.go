@@ -223,3 +223,24 @@ func TestApply_conflictsWithKillSwitchesAndOutcomes(t *testing.T) {
 		o.want(200, "ann", applyRoute, fmt.Sprintf(export, "", true), `"steps":[]`)
 	}
 }
+
+func TestApply_mergesAnExperiment(t *testing.T) {
+	t.Parallel()
+	const export = `{%s "merge":true,"layers":[{"key":"l","unit_type":"user"}],"flags":[{"key":"f","default":false,"rules":[%s{"experiment":"e"}]}],
+		"experiments":[{"key":"e","layer":"l","slots":[{"from":0,"to":10000}],
+		"treatments":[{"key":"a","control":true,"weight":1},{"key":"b","weight":%d,"values":{"f":true}}]}]}`
+	o := newTeamNode(t)
+	o.want(200, "ann", "PUT /v1/metrics/returns", `{"kind":"count","event":"return","default":true,"guardrail":true}`)
+	o.want(200, "ann", applyRoute, fmt.Sprintf(export, "", "", 1))
+	if body := o.want(200, "ann", applyRoute, fmt.Sprintf(export, "", "", 1), `"steps":[]`); strings.Contains(body, "kept") {
+		t.Errorf("the default metrics count as changes of the cluster: %s", body)
+	}
+	o.want(200, "bob", "PATCH /v1/experiments/e", `{"treatments":[{"key":"a","control":true,"weight":9},{"key":"b","weight":1,"values":{"f":true}}]}`)
+	o.want(409, "ann", applyRoute, fmt.Sprintf(export, "", "", 9), "the traffic split: changed here by bob")
+	o.want(200, "ann", applyRoute, fmt.Sprintf(export, `"prefer":"cluster",`, "", 9), `"steps":[]`)
+
+	o.want(200, "bob", "POST /v1/experiments/e/start", "")
+	excluding := fmt.Sprintf(export, "", `{"when":"staff","value":false},`, 9)
+	o.want(409, "ann", applyRoute, excluding, "/problems/bias", "biases the experiment e")
+	o.want(200, "ann", applyRoute+"?accept_bias=1", excluding, "change flag f")
+}

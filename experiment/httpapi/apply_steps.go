@@ -14,6 +14,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/experiment/internal/impact"
 	"github.com/xpd-platform/xpd/experiment/internal/promotion"
 	"github.com/xpd-platform/xpd/experiment/wire"
 	"github.com/xpd-platform/xpd/internal/access"
@@ -91,6 +92,9 @@ func (a *applier) takeSteps(ctx context.Context, steps []applyplan.Step, replace
 				i, len(steps), maxStepsDuration))
 		}
 		taken, err := a.attemptStep(ctx, step)
+		if err == nil && a.request.IsMerged(step.Object()) {
+			err = checkBiasAccepted(ctx, taken.Impact)
+		}
 		if err != nil {
 			return nil, describeFailure(step.What(), err)
 		}
@@ -109,6 +113,27 @@ func (a *applier) takeSteps(ctx context.Context, steps []applyplan.Step, replace
 	}
 	return setbacks, nil
 }
+
+// checkBiasAccepted refuses a change that biases an experiment through one of its flags. The author of a promoted change has not seen the
+// experiments of this cluster.
+func checkBiasAccepted(ctx context.Context, i experiment.Impact) error {
+	for _, f := range i.Flags {
+		if len(f.Biases) > 0 && !experiment.NoteOf(ctx).AcceptBias {
+			return flagBiasError(f.Biases[0])
+		}
+	}
+	return nil
+}
+
+// flagBiasError is the key of the experiment that a change of a flag would bias.
+type flagBiasError string
+
+func (e flagBiasError) Error() string {
+	return "the change biases the experiment " + string(e) + ", because " + impact.BiasReason + ". To make the change anyway, set accept_bias=1"
+}
+
+// Problem implements problem.Classified.
+func (e flagBiasError) Problem() (slug, detail, field string) { return "bias", e.Error(), "" }
 
 // withdrawAbandoned ends the proposals and change requests of earlier applies that the steps have left open, although the files no longer
 // ask for them. An approval would otherwise make a change that no file has.
@@ -148,7 +173,7 @@ func refuseConflicts(ctx context.Context, conflicts []wire.Divergence) error {
 // warnAboutReplaced returns a warning for each change of the cluster that the object's first step replaces.
 func (a *applier) warnAboutReplaced(step applyplan.Step, replaced map[string][]wire.Divergence) (out []string) {
 	advice := wire.MergeAdvice
-	if a.request.Merge || a.request.Prefer != "" || slices.Contains(a.request.Exported, step.Object()) {
+	if a.request.IsMerged(step.Object()) {
 		advice = ""
 	}
 	for _, d := range replaced[step.Object()] {

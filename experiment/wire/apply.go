@@ -2,6 +2,7 @@ package wire
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -34,6 +35,11 @@ type ApplyOptions struct {
 	Prefer string `json:"prefer,omitempty" jsonschema:"enum=file,enum=cluster"`
 	Expect string `json:"expect,omitempty"` // The digest of a dry run. The set is refused if it would now have another effect.
 	ID     string `json:"id,omitempty"`     // A UUID. For a day, a request with the same ID returns the first result and changes nothing.
+}
+
+// IsMerged reports whether an object is merged with the cluster's changes.
+func (o ApplyOptions) IsMerged(object string) bool {
+	return o.Merge || o.Prefer != "" || slices.Contains(o.Exported, object)
 }
 
 // ApplyRequest asks for a set of definitions to be applied as one change.

@@ -18,7 +18,7 @@ func (m *setMerger) mergeExperiments(ctx context.Context) error {
 			stored = &m.Cluster.Experiments[i]
 		}
 		merge := m.mergeExperiment
-		if stored != nil && !stored.State.OwnsSlots() && m.isMerged(applyplan.KindExperiment+" "+file.Key) {
+		if stored != nil && !stored.State.OwnsSlots() && m.IsMerged(applyplan.KindExperiment+" "+file.Key) {
 			merge = m.keepEndedExperiment
 		}
 		merged, err := merge(ctx, file, stored)
@@ -87,6 +87,9 @@ func (m *setMerger) convertToFileForm(e experiment.Experiment, file wire.Declare
 		declared = slices.Concat(declared, base.Metrics)
 	}
 	out.Metrics = nil
+	if len(cmp.Or(base, &file).Metrics) == 0 {
+		e.Metrics = m.omitImpliedMetrics(e.Metrics, file.Metrics)
+	}
 	for _, metric := range e.Metrics {
 		i := slices.IndexFunc(declared, func(other experiment.Metric) bool { return other.Key == metric.Key })
 		isDefault := slices.ContainsFunc(m.Cluster.Metrics, func(s experiment.SharedMetric) bool { return s.Key == metric.Key && s.Default })
@@ -98,4 +101,16 @@ func (m *setMerger) convertToFileForm(e experiment.Experiment, file wire.Declare
 		}
 	}
 	return out
+}
+
+// omitImpliedMetrics removes the metrics that the cluster has stored in place of an empty list, unless they are declared or were edited.
+func (m *setMerger) omitImpliedMetrics(stored, declared []experiment.Metric) []experiment.Metric {
+	implied := slices.DeleteFunc(experiment.Definition{}.WithDefaults(m.Cluster.Metrics).Metrics, func(metric experiment.Metric) bool { return metric.Shared })
+	if len(stored) < len(implied) || len(applyplan.Differences(implied, stored[:len(implied)])) > 0 {
+		return stored
+	}
+	isDeclared := func(metric experiment.Metric) bool {
+		return slices.ContainsFunc(declared, func(other experiment.Metric) bool { return other.Key == metric.Key })
+	}
+	return slices.Concat(slices.DeleteFunc(implied, func(metric experiment.Metric) bool { return !isDeclared(metric) }), stored[len(implied):])
 }

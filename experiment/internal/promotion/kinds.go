@@ -35,7 +35,7 @@ func findPrevious(past []string) (string, bool) {
 // Experiments returns the rules for experiments. Without a record, a file must not undo a withdrawal.
 func Experiments() Kind[wire.DeclaredExperiment] {
 	isWithdrawn := func(value string) bool { return decode[experiment.Treatment](value).Emptied }
-	return Kind[wire.DeclaredExperiment]{lists: []list{{
+	return Kind[wire.DeclaredExperiment]{review: reviewWeights, lists: []list{{
 		field: "treatments", noun: "treatment", identify: identifyByKey,
 		review: func(d threeway.Difference, past []string, hasRecord bool) threeway.Verdict {
 			if !hasRecord && isWithdrawn(d.Ours) && !isWithdrawn(d.Theirs) {

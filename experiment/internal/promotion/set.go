@@ -75,11 +75,6 @@ type setMerger struct {
 	newUsers map[string]string
 }
 
-// isMerged reports whether the request asks to merge an object.
-func (m *setMerger) isMerged(object string) bool {
-	return m.Merge || m.Prefer != "" || slices.Contains(m.Exported, object)
-}
-
 // subject is one object of a set.
 type subject[T any] struct {
 	kind, key string
@@ -199,7 +194,7 @@ func mergeObject[T any](ctx context.Context, m *setMerger, s subject[T]) (*T, er
 	if e.prefer == "" && e.Waiting == e.file && e.isPending { // The same change is still waiting, so its conflicts are resolved.
 		e.prefer = Side(e.WaitingPrefer)
 	}
-	isMerged := m.isMerged(s.name())
+	isMerged := m.IsMerged(s.name())
 	o.NewUser = m.newUsers[s.name()]
 	merged, err := s.rules.Merge(o, e.prefer)
 	if err != nil {

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/client/manifest"
 	"github.com/xpd-platform/xpd/cmd/internal/clientflags"
 	"github.com/xpd-platform/xpd/cmd/internal/output"
@@ -86,6 +87,8 @@ func (c *Apply) Run(ctx context.Context, s command.Streams) error {
 		err = c.applyToOlderCluster(ctx, s, service, want)
 	} else if err == nil {
 		err = c.applyChange(ctx, s, change)
+	} else if p, ok := errors.AsType[*client.Problem](err); ok && p.Type == client.ProblemBias {
+		err = errors.New(strings.Replace(p.Detail, "set accept_bias=1", "add --accept-bias", 1))
 	}
 	return conn.Explain(err)
 }
