@@ -32,7 +32,6 @@ type ChangeSet struct {
 		promotion.Histories
 		applyRecords
 		ReadCluster(ctx context.Context) (applyplan.Cluster, error)
-		ClosePending(ctx context.Context, kind, key string, id int64) error
 		Attempt(ctx context.Context, fn func() (keep bool, err error)) error
 		Assess(ctx context.Context) ([]experiment.FlagImpact, error)
 	}
@@ -42,6 +41,7 @@ type ChangeSet struct {
 type applyRecords interface {
 	ReadRecords(ctx context.Context) ([]promotion.Record, error)
 	WriteRecords(ctx context.Context, records []promotion.Record) error
+	ClosePending(ctx context.Context, kind, key string, id int64) error
 	FindReceipt(ctx context.Context, id uuid.UUID) (result wire.ApplyResult, found bool, err error)
 	SaveReceipt(ctx context.Context, id uuid.UUID, result wire.ApplyResult) error
 }

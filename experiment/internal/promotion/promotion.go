@@ -204,8 +204,8 @@ func (m *merger) mergeList(l list, copies []threeway.List) threeway.List {
 
 // findLastChange returns the change that gave a part the last of its values, one for each version in the history.
 func (m *merger) findLastChange(values []string) Change {
-	for i := len(values) - 1; i >= 0; i-- {
-		if i == 0 || values[i] != values[i-1] {
+	for i, value := range slices.Backward(values) {
+		if i == 0 || value != values[i-1] {
 			return m.changes[i]
 		}
 	}

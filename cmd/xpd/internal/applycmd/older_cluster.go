@@ -34,7 +34,7 @@ func (c *Apply) applyToOlderCluster(ctx context.Context, s command.Streams, serv
 	if err := c.confirm(s, len(steps)); err != nil {
 		return err
 	}
-	outcomes := map[manifest.Outcome]string{manifest.Applied: wire.StepApplied, manifest.Waiting: wire.StepWaiting, manifest.Deferred: wire.StepDeferred}
+	outcomes := [...]string{manifest.Applied: wire.StepApplied, manifest.Waiting: wire.StepWaiting, manifest.Deferred: wire.StepDeferred}
 	manifest.Apply(ctx, steps, func(step manifest.Step, result manifest.Result) {
 		if result.Outcome == manifest.Failed {
 			err = fmt.Errorf("%s: %w", step.What, result.Err)

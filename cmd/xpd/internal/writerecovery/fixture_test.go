@@ -46,10 +46,10 @@ func startSite(t *testing.T, pool *pgxpool.Pool) site {
 	return site{store, t, pool, stop}
 }
 
-func splitButton(control, green int) experiment.Definition {
+func splitButton(green int) experiment.Definition {
 	return experiment.Definition{
 		Key: "button", Layer: "page", Slots: []experiment.SlotRange{{From: 0, To: 10000}}, KeepAttributes: []string{"country"},
-		Treatments: []experiment.Treatment{{Key: "control", Control: true, Weight: control}, {Key: "green", Weight: green}},
+		Treatments: []experiment.Treatment{{Key: "control", Control: true, Weight: 1}, {Key: "green", Weight: green}},
 	}
 }
 
@@ -58,7 +58,7 @@ func startExperiment(t *testing.T) site {
 	t.Helper()
 	s := startSite(t, apitest.NewDB(t))
 	testkit.Must(s.CreateLayer(t.Context(), experiment.Layer{Key: "page", UnitType: "user"}))(t)
-	testkit.Must(s.CreateExperiment(t.Context(), splitButton(1, 1)))(t)
+	testkit.Must(s.CreateExperiment(t.Context(), splitButton(1)))(t)
 	testkit.Must(s.MoveExperiment(t.Context(), "button", experiment.StateRunning, 0))(t)
 	return s
 }

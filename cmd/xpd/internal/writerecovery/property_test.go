@@ -75,7 +75,7 @@ func (s site) live(random *rand.Rand, logs []userLog, steps, weight int) []userL
 	revision := random.IntN(steps)
 	for step := range steps {
 		if step == revision && weight != 0 {
-			testkit.Must(s.ReviseExperiment(s.t.Context(), splitButton(1, weight), 0))(s.t)
+			testkit.Must(s.ReviseExperiment(s.t.Context(), splitButton(weight), 0))(s.t)
 		}
 		i := random.IntN(len(next))
 		s.act(random, strconv.Itoa(i), &next[i], weight != 0 && step >= revision)

@@ -172,14 +172,14 @@ func TestRecovery_extendsErasureToMergedIDs(t *testing.T) {
 
 func TestRecovery_storesAssignmentsAfterHarmlessChanges(t *testing.T) {
 	t.Parallel()
-	ctx, described := t.Context(), splitButton(1, 1)
+	ctx, described := t.Context(), splitButton(1)
 	lost, current, h := startExperiment(t).fork()
 	described.Description = "Green sells."
 	testkit.Must(lost.MoveExperiment(ctx, "button", experiment.StatePaused, 0))(t)
 	testkit.Must(lost.MoveExperiment(ctx, "button", experiment.StateRunning, 0))(t)
 	testkit.Must(lost.ReviseExperiment(ctx, described, 0))(t)
 	lost.assign("recovered")
-	testkit.Must(lost.ReviseExperiment(ctx, splitButton(1, 2), 0))(t)
+	testkit.Must(lost.ReviseExperiment(ctx, splitButton(2), 0))(t)
 	lost.assign("listed")
 	current.expectRecovery(lost, h, "change lost_definition 4", "assignment recovered 1", "assignment lost_definition 1")
 	current.expect(`SELECT id || ' ' || version FROM assignment JOIN unit ON key = unit_key`, "recovered 2")
