@@ -65,6 +65,11 @@ func (s *Store) commitChange(ctx context.Context, write func(context.Context, pg
 // writeChange is the transaction of a change. It returns the resulting version of the definitions. It returns errDryRun
 // for a dry run, and the error of leases.Fence if an SDK lease holds a layer that the change affects.
 func (s *Store) writeChange(ctx context.Context, tx pgx.Tx, ch tables.Change, note experiment.Note) (int64, error) {
+	if ch.ImportInto == "" && !note.DryRun {
+		if _, err := tx.Exec(ctx, announceChangeSQL); err != nil {
+			return 0, err
+		}
+	}
 	if err := lockExclusive(ctx, tx); err != nil {
 		return 0, err
 	}

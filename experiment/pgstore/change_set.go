@@ -17,12 +17,8 @@ import (
 	"github.com/xpd-platform/xpd/internal/pgtx"
 )
 
-// A set that has run for yieldAfter starts again if another change is waiting, because that change may be a kill switch. After maxYields
-// restarts the set no longer gives way, so that a series of imports cannot starve it.
-const (
-	yieldAfter = 2 * time.Second
-	maxYields  = 3
-)
+// yieldAfter is the time after which a set starts again if a single change is waiting, because that change may be a kill switch.
+const yieldAfter = time.Second
 
 // errYield rolls back a set that has to start again.
 var errYield = errors.New("another change is waiting")
@@ -35,7 +31,7 @@ type ChangeSet struct {
 	tx         pgx.Tx
 	caller     context.Context //nolint:containedctx // the transaction's own context never ends
 	before     experiment.Definitions
-	yieldFrom  time.Time // zero if the set does not give way
+	yieldFrom  time.Time
 	hasChanged bool
 }
 
@@ -48,11 +44,10 @@ func (s *Store) ChangeTogether(ctx context.Context, fn func(context.Context, *Ch
 		return err
 	}
 	defer s.changingSet.Release(1)
-	for yields := 0; ; yields++ {
+	for {
 		err := leases.RecallAndRetry(ctx, s.db, false, func() error {
 			return s.commitChange(ctx, func(txCtx context.Context, tx pgx.Tx) (int64, error) {
-				set := &ChangeSet{tx: tx, caller: ctx}
-				return s.writeSet(txCtx, set, yields < maxYields, fn)
+				return s.writeSet(txCtx, &ChangeSet{tx: tx, caller: ctx}, fn)
 			})
 		})
 		if !errors.Is(err, errYield) {
@@ -62,13 +57,11 @@ func (s *Store) ChangeTogether(ctx context.Context, fn func(context.Context, *Ch
 }
 
 // writeSet is writeChange for a set.
-func (s *Store) writeSet(ctx context.Context, set *ChangeSet, mayYield bool, fn func(context.Context, *ChangeSet) error) (_ int64, err error) {
+func (s *Store) writeSet(ctx context.Context, set *ChangeSet, fn func(context.Context, *ChangeSet) error) (_ int64, err error) {
 	if _, err := set.tx.Exec(ctx, tables.LockChangesSQL); err != nil {
 		return 0, fmt.Errorf("wait for a running import: %w", err)
 	}
-	if mayYield {
-		set.yieldFrom = time.Now().Add(yieldAfter)
-	}
+	set.yieldFrom = time.Now().Add(yieldAfter)
 	var version int64
 	if err := set.tx.QueryRow(ctx, versionSQL).Scan(&version); err != nil {
 		return 0, err
@@ -119,9 +112,12 @@ func (s *Store) finishSet(ctx context.Context, set *ChangeSet) (version int64, e
 	return version, leases.Fence(ctx, set.tx, before, after, "")
 }
 
+// announceChangeSQL makes isChangeWaitingSQL true until the transaction ends.
+const announceChangeSQL = `SELECT pg_advisory_xact_lock_shared(` + dblock.Edits + `)`
+
 const isChangeWaitingSQL = `
-SELECT EXISTS (SELECT FROM pg_locks WHERE locktype = 'advisory' AND NOT granted AND objsubid = 1
-	AND (classid::bigint << 32 | objid::bigint) = ` + dblock.Changes + `
+SELECT EXISTS (SELECT FROM pg_locks WHERE locktype = 'advisory' AND objsubid = 1
+	AND (classid::bigint << 32 | objid::bigint) = ` + dblock.Edits + `
 	AND database = (SELECT oid FROM pg_database WHERE datname = current_database()))`
 
 // applyChange makes one change of the set. A change that fails leaves the transaction as it was.
@@ -129,7 +125,7 @@ func (set *ChangeSet) applyChange(ctx context.Context, ch tables.Change) error {
 	if err := set.caller.Err(); err != nil {
 		return err
 	}
-	if !set.yieldFrom.IsZero() && time.Now().After(set.yieldFrom) {
+	if time.Now().After(set.yieldFrom) {
 		var isWaiting bool
 		if err := set.tx.QueryRow(ctx, isChangeWaitingSQL).Scan(&isWaiting); err != nil || isWaiting {
 			return errorOr(err, errYield)

@@ -6,6 +6,7 @@ package dblock
 // which have two keys (7300128 and a partition), come after Aliases.
 const (
 	Imports     = "7300128432" // serializes the transactions that each store one part of a bulk import
+	Edits       = "7300128441" // shared lock, with which a single change asks a set of changes to give way
 	Changes     = "7300128433" // taken before the exclusive lock on Definitions, and by each part of a bulk import of assignments
 	Definitions = "7300128431" // shared lock for assignments, exclusive lock for changes of definitions and migrations
 	Aliases     = "7300128434" // serializes identity merges
