@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/experiment/pgstore"
@@ -243,4 +244,21 @@ func TestApply_mergesAnExperiment(t *testing.T) {
 	excluding := fmt.Sprintf(export, "", `{"when":"staff","value":false},`, 9)
 	o.want(409, "ann", applyRoute, excluding, "/problems/bias", "biases the experiment e")
 	o.want(200, "ann", applyRoute+"?accept_bias=1", excluding, "change flag f")
+}
+
+func TestApply_waitingFlag(t *testing.T) {
+	t.Parallel()
+	o := newTeamNode(t)
+	o.want(200, "ann", "PUT /v1/flags/f", `{"default":false}`)
+	o.createExperimentOn("ann", "test", "", "f", "false", "true")
+	o.guardEverything()
+	request := fmt.Sprintf(`{"flags":[{"key":"f","default":false,"rules":[{"when":"staff","value":true,"schedule":[{"at":%q,"percent":50}]},{"experiment":"test"}]}]}`,
+		time.Now().Add(time.Hour).Format(time.RFC3339))
+	o.want(200, "ann", applyRoute, request, `"waiting"`)
+	o.want(200, "bob", "PUT /v1/experiments/test/agreement 1", "")
+	o.want(200, "ann", "POST /v1/experiments/test/start?dry_run=1", "", "is only proposed")
+
+	o.clockOffset.Store(int64(2 * time.Hour)) // The proposal can no longer be approved, so the next apply renews it.
+	o.want(200, "ann", applyRoute, request, `"waiting"`)
+	o.want(200, "bob", "POST /v1/flags/f/approve", fmt.Sprintf(`{"proposal":%d}`, testkit.Must(o.Store.Flags().Get(t.Context(), "f"))(t).Proposal.ID))
 }

@@ -289,7 +289,7 @@ func (s *server) limitFlagAudience(ctx context.Context, e experiment.Experiment,
 }
 
 // warnAboutSwitchedOffFlags names the flags whose kill switch keeps e from giving treatments, and the flags in which the reverted
-// experiment e keeps later rules from applying.
+// experiment e keeps later rules from applying, or in which the position of e is waiting for approval.
 func (s *server) warnAboutSwitchedOffFlags(ctx context.Context, e experiment.Experiment) (warnings []string) {
 	if s.Flags == nil || !slices.ContainsFunc(e.Treatments, func(t experiment.Treatment) bool { return len(t.Values) > 0 }) {
 		return nil
@@ -298,6 +298,11 @@ func (s *server) warnAboutSwitchedOffFlags(ctx context.Context, e experiment.Exp
 	for _, f := range list.Flags {
 		if f.SwitchedOff && slices.Contains(f.Experiments, e.Key) {
 			warnings = append(warnings, "treatments: the flag "+f.Key+" is switched off, so no unit gets a treatment until the flag is switched on")
+		}
+		isPosition := func(r experiment.FlagRule) bool { return r.Experiment == e.Key }
+		if p := f.Proposal; p != nil && e.State.Live() && slices.ContainsFunc(p.Definition.Rules, isPosition) && (f.Version == 0 || !slices.ContainsFunc(f.Rules, isPosition)) {
+			warnings = append(warnings, "treatments: the experiment's position in the flag "+f.Key+" is only proposed, so no rule of the flag excludes users "+
+				"from the experiment: have the proposal approved before the experiment starts")
 		}
 		if warning := f.DescribeHold(e); warning != "" {
 			warnings = append(warnings, warning)

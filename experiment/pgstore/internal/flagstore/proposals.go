@@ -13,12 +13,12 @@ import (
 	"github.com/xpd-platform/xpd/internal/flagoutbox"
 )
 
-// proposeSQL replaces the flag's proposal. A repeat of the pending proposal keeps its ID and its author.
+// proposeSQL replaces the flag's proposal. A repeat of the pending proposal keeps its ID and its author, unless $6 is true.
 const proposeSQL = `
 INSERT INTO feature_flag_proposal AS p (key, definition, author, reason, at) VALUES ($1, $2, $3, $4, $5)
 ON CONFLICT (key) DO UPDATE
 SET id = DEFAULT, definition = excluded.definition, author = excluded.author, reason = excluded.reason, at = excluded.at, approved = false
-WHERE p.approved OR p.definition <> excluded.definition`
+WHERE p.approved OR p.definition <> excluded.definition OR $6`
 
 // propose stores d as the flag's proposal. domain is the domain that requires approval.
 func (e *edit) propose(ctx context.Context, d experiment.FlagDefinition, domain string) error {
@@ -32,7 +32,8 @@ func (e *edit) propose(ctx context.Context, d experiment.FlagDefinition, domain 
 	}
 	e.warnings = append(e.warnings, fmt.Sprintf("approval: the domain %s requires approval, so the change takes effect only after "+
 		"a colleague approves it on the flag's page or with xpd flag approve %s", domain, d.Key))
-	stored, err := e.tx.Exec(ctx, proposeSQL, d.Key, d, caller.UserName(), e.note.Reason, e.now)
+	isExpired := e.current.Proposal != nil && e.current.Proposal.CheckSchedule(e.current.FeatureFlag, e.now) != nil // Nobody can approve it.
+	stored, err := e.tx.Exec(ctx, proposeSQL, d.Key, d, caller.UserName(), e.note.Reason, e.now, isExpired)
 	if err != nil || stored.RowsAffected() == 0 {
 		return err
 	}
