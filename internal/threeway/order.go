@@ -41,7 +41,7 @@ func (o orders) requiresBefore(a, b string) bool {
 	return ours < 0 || theirs < 0
 }
 
-// sort orders the items, which list our items first. Where the order is free, our new items precede their new items. If the
+// sort orders the items, and keeps their given order where the order is free. If the
 // requirements form a cycle, sort reports a conflict and follows the preferred copy.
 func (o orders) sort(items List) (sorted List, hasConflict bool) {
 	if sorted, ok := sortTopologically(items, o.requiresBefore); ok {

@@ -44,6 +44,8 @@ type Options struct {
 	Review func(Difference) Verdict
 	// PreferTheirs resolves conflicts in favor of their copy instead of ours.
 	PreferTheirs bool
+	// Leads, if not nil, selects the new items of their copy that precede our new items where the order is free.
+	Leads func(Item) bool
 }
 
 // Result is the outcome of a merge.
@@ -57,7 +59,7 @@ type Result struct {
 // Merge applies the changes from base to theirs to the list ours. An item that both copies changed in different ways is a conflict.
 func Merge(base, ours, theirs List, o Options) Result {
 	var r Result
-	var merged List
+	var leading, merged List
 	for i, item := range slices.Concat(ours, theirs) {
 		if i >= len(ours) && ours.index(item.Key) >= 0 {
 			continue
@@ -70,11 +72,15 @@ func Merge(base, ours, theirs List, o Options) Result {
 		if d.Verdict == TakeTheirs || d.Verdict == Conflict && o.PreferTheirs {
 			item.Value = d.Theirs
 		}
-		if item.Value != "" {
+		switch {
+		case item.Value == "":
+		case i >= len(ours) && o.Leads != nil && o.Leads(item):
+			leading = append(leading, item)
+		default:
 			merged = append(merged, item)
 		}
 	}
-	r.List, r.HasOrderConflict = orders{newOrder(base), newOrder(ours), newOrder(theirs), o.PreferTheirs}.sort(merged)
+	r.List, r.HasOrderConflict = orders{newOrder(base), newOrder(ours), newOrder(theirs), o.PreferTheirs}.sort(append(leading, merged...))
 	return r
 }
 

@@ -13,7 +13,7 @@ import (
 // declare: the rules of the other experiments follow what happens to the experiment in this cluster.
 func Flags(states map[string]experiment.State, now time.Time, holds ...Hold) Kind[experiment.FlagDefinition] {
 	return Kind[experiment.FlagDefinition]{review: flagReview{holds, now}.review, lists: []list{{
-		field: "rules", noun: "rule", numbered: true, identify: identifyRules,
+		field: "rules", noun: "rule", numbered: true, identify: identifyRules, leads: isExclusion,
 		describe: func(value string) string { return decode[experiment.FlagRule](value).Describe() },
 		review: func(d threeway.Difference, past []string, hasRecord bool) threeway.Verdict {
 			verdict, isDecided := reviewExperimentRule(d, states, hasRecord)
@@ -46,6 +46,12 @@ func reviewExperimentRule(d threeway.Difference, states map[string]experiment.St
 		return d.Verdict, true
 	}
 	return threeway.KeepOurs, true
+}
+
+// isExclusion reports whether a rule gives some units false or the default value. Below a rule of the cluster, it would exclude nobody.
+func isExclusion(value string, fields threeway.List) bool {
+	r := decode[experiment.FlagRule](value)
+	return r.When != "" && r.Experiment == "" && (r.Value.Literal() == "false" || r.Value == decode[experiment.Value](fields.Get("default")))
 }
 
 // replacesAudience reports whether the file removes a rule, or changes its condition. Without a record, the rule may be an exclusion that

@@ -132,3 +132,12 @@ func TestFlags_mergeSeparateRules(t *testing.T) {
 		}
 	}
 }
+
+func TestFlags_placeANewExclusionAboveTheClustersNewRules(t *testing.T) {
+	t.Parallel()
+	rollout, own, exclusion := newRule(`country == "DE"`, true, 10), newRule(`country == "AT"`, true, 100), newRule("staff", false, 100)
+	merged, hasConflict := merge(t, newFlag(rollout), newFlag(own, rollout), newFlag(exclusion, rollout), promotion.PreferFile)
+	if !hasConflict || len(merged.Rules) != 3 || evaluate(merged, user{country: "AT", isStaff: true}) != false {
+		t.Errorf("conflict %t, rules %+v", hasConflict, merged.Rules)
+	}
+}

@@ -81,6 +81,8 @@ type list struct {
 	// review can replace the verdict on an element. past has the element's values in the history, oldest first.
 	review   func(d threeway.Difference, past []string, hasRecord bool) threeway.Verdict
 	describe func(value string) string
+	// leads, if not nil, selects the new elements of the file that precede new elements of the cluster. fields has the file's other fields.
+	leads    func(value string, fields threeway.List) bool
 	numbered bool // people know an element by its position, and not by its key
 }
 
@@ -107,7 +109,7 @@ func (k Kind[T]) Merge(o Object[T], prefer Side) (Merged[T], error) {
 		for j, d := range documents {
 			copies[j] = d[i]
 		}
-		merged[i] = m.mergeList(l, copies)
+		merged[i] = m.mergeList(l, copies, documents[2][0])
 	}
 	definition, err := k.join(merged)
 	result := Merged[T]{Definition: &definition, Divergences: m.divergences}
@@ -171,7 +173,7 @@ type merger struct {
 }
 
 // mergeList merges one list. copies has the cluster's list, the base, the file's list, and then the history.
-func (m *merger) mergeList(l list, copies []threeway.List) threeway.List {
+func (m *merger) mergeList(l list, copies []threeway.List, fileFields threeway.List) threeway.List {
 	cluster, base, file, history := copies[0], copies[1], copies[2], copies[3:]
 	listPast := func(key string) (values []string) {
 		for _, version := range history {
@@ -180,7 +182,8 @@ func (m *merger) mergeList(l list, copies []threeway.List) threeway.List {
 		return values
 	}
 	review := func(d threeway.Difference) threeway.Verdict { return l.review(d, listPast(d.Key), m.hasRecord) }
-	r := threeway.Merge(base, cluster, file, threeway.Options{PreferTheirs: m.preferFile, Review: review})
+	leads := func(item threeway.Item) bool { return l.leads != nil && l.leads(item.Value, fileFields) }
+	r := threeway.Merge(base, cluster, file, threeway.Options{PreferTheirs: m.preferFile, Review: review, Leads: leads})
 	for _, d := range r.Differences {
 		if d.Verdict != threeway.TakeTheirs {
 			m.divergences = append(m.divergences, Divergence{

@@ -106,6 +106,9 @@ func (c *Apply) applyChange(ctx context.Context, s command.Streams, change manif
 		return err
 	}
 	result, err := change.Apply(ctx)
+	if p, ok := errors.AsType[*client.Problem](err); ok && p.Type == client.ProblemMergeConflict {
+		return errors.New("nothing was changed, because a conflicting change was made since the preview: run the command again")
+	}
 	if err != nil {
 		return err
 	}
