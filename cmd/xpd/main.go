@@ -1,3 +1,6 @@
+// The console accepts an exported directory, which has one part for each definition.
+//go:debug multipartmaxparts=4500
+
 // Command xpd runs on every host of the cluster. It serves experiments, takes part in choosing the primary, and manages
 // the local PostgreSQL server. Its other subcommands import data, print reports, and run a whole cluster on one
 // machine.

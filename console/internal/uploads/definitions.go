@@ -73,11 +73,8 @@ func readUploads(form *multipart.Form) (text string, hasFiles bool, _ error) {
 	if form == nil {
 		return "", false, nil
 	}
-	isOther := func(f *multipart.FileHeader) bool {
-		return !slices.Contains([]string{".yaml", ".yml", ".json"}, path.Ext(f.Filename))
-	}
 	var documents []string
-	for _, header := range slices.Concat(form.File["file"], slices.DeleteFunc(slices.Clone(form.File["directory"]), isOther)) {
+	for _, header := range slices.Concat(form.File["file"], slices.DeleteFunc(slices.Clone(form.File["directory"]), isOtherFile)) {
 		file, err := header.Open()
 		if err != nil {
 			return "", false, err
@@ -89,6 +86,12 @@ func readUploads(form *multipart.Form) (text string, hasFiles bool, _ error) {
 		documents = append(documents, strings.ReplaceAll(strings.TrimPrefix(string(content), "\ufeff"), "\r\n", "\n"))
 	}
 	return strings.Join(documents, "\n---\n"), len(form.File["file"])+len(form.File["directory"]) > 0, nil
+}
+
+// isOtherFile reports whether a file of an uploaded directory has no definitions, or is in a hidden subdirectory.
+func isOtherFile(f *multipart.FileHeader) bool {
+	_, params, _ := mime.ParseMediaType(f.Header.Get("Content-Disposition")) // Unlike f.Filename, the header has the directories.
+	return strings.Contains(path.Dir(params["filename"]), "/.") || !slices.Contains([]string{".yaml", ".yml", ".json"}, path.Ext(f.Filename))
 }
 
 // parseInput parses the uploaded files, or else the text in the form.
