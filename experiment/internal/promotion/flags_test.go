@@ -141,3 +141,12 @@ func TestFlags_placeANewExclusionAboveTheClustersNewRules(t *testing.T) {
 		t.Errorf("conflict %t, rules %+v", hasConflict, merged.Rules)
 	}
 }
+
+func TestFlags_keepAValueOnWhichBothSidesAgree(t *testing.T) {
+	t.Parallel()
+	de, at := newRule(`country == "DE"`, true, 100), newRule(`country == "AT"`, true, 100)
+	merged, _ := merge(t, newFlag(de, at), newFlag(newRule(de.When, true, 0), at), newFlag(newRule("staff", true, 100)), promotion.PreferCluster)
+	if evaluate(merged, user{country: "AT", isStaff: true}) != true {
+		t.Errorf("the rules are %+v", merged.Rules)
+	}
+}

@@ -15,6 +15,23 @@ import (
 // The check does not depend on how the rules were paired. It assumes that a unit can match any two different conditions, unless they
 // plainly exclude each other. It ignores the positions of experiments, and units that a raised rollout has reached.
 func undoesChange(earlier, cluster, merged experiment.FlagDefinition, now time.Time) bool {
+	return compareOutcomes(earlier, cluster, merged, now, func(before, current, after []outcome) bool { return undoesChangeAt(earlier, before, current, after) })
+}
+
+// inventsValue reports whether some unit could get a value from merged although file and cluster agree on another value.
+func inventsValue(file, cluster, merged experiment.FlagDefinition, now time.Time) bool {
+	return compareOutcomes(file, cluster, merged, now, func(inFile, current, after []outcome) bool {
+		return slices.ContainsFunc(current, func(c outcome) bool {
+			return slices.ContainsFunc(inFile, func(f outcome) bool {
+				differs := func(a outcome) bool { return a.value != c.value && canCoincide(a, c) && canCoincide(a, f) }
+				return f.value == c.value && canCoincide(f, c) && slices.ContainsFunc(after, differs)
+			})
+		})
+	})
+}
+
+// compareOutcomes reports whether holds is true for the outcomes of the three flags, at any time from now and at any point of the rollouts' order.
+func compareOutcomes(earlier, cluster, merged experiment.FlagDefinition, now time.Time, holds func(a, b, c []outcome) bool) bool {
 	times := []time.Time{now}
 	for _, r := range slices.Concat(earlier.Rules, cluster.Rules, merged.Rules) {
 		for _, step := range r.Schedule {
@@ -31,7 +48,7 @@ func undoesChange(earlier, cluster, merged experiment.FlagDefinition, now time.T
 			}
 		}
 		for _, bucket := range buckets {
-			if undoesChangeAt(earlier, listOutcomes(earlier, bucket, at), listOutcomes(cluster, bucket, at), listOutcomes(merged, bucket, at)) {
+			if holds(listOutcomes(earlier, bucket, at), listOutcomes(cluster, bucket, at), listOutcomes(merged, bucket, at)) {
 				return true
 			}
 		}
@@ -130,7 +147,8 @@ type flagReview struct {
 func (r flagReview) review(o Object[experiment.FlagDefinition], m Merged[experiment.FlagDefinition], prefer Side) Merged[experiment.FlagDefinition] {
 	conflict := r.findConflict(o, m)
 	isReported := slices.ContainsFunc(m.Divergences, func(d Divergence) bool { return d.IsConflict })
-	if conflict != nil && prefer != PreferFile {
+	isMispaired := isReported && prefer == PreferCluster && inventsValue(o.File, *o.Cluster, *m.Definition, r.now)
+	if conflict != nil && prefer != PreferFile || isMispaired {
 		m.Definition = new(keepValues(*o.Cluster, *m.Definition))
 	}
 	if conflict != nil && (prefer != PreferFile || !isReported) {
