@@ -5,6 +5,7 @@ import (
 	"errors"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/xpd-platform/xpd/failover/explain"
@@ -52,7 +53,7 @@ type PlanForced struct {
 	Refused string           `json:"refused,omitempty"` // The reason why a forced failover is currently refused.
 
 	MaxReplay time.Duration `json:"max_replay_ns,omitempty"` // With backups, the default limit for replaying the archived WAL first, which can reduce the loss.
-	Warnings  []string      `json:"warnings,omitempty"`      // The other effects of the forced failover.
+	Warning   string        `json:"warning,omitempty"`       // The effect of the forced failover on subscriptions.
 }
 
 // WhyNone is the value of PlannedNode.Why if the choice needs no reason.
@@ -252,7 +253,7 @@ func walGap(a, b pgcluster.LSN) int64 { return int64(min(max(a, b)-b, 1<<62)) }
 // planForced simulates a forced failover on top of the plan. The argument to is the node that the operator has named, or "".
 // planForced also checks whether the real state s and view v would refuse the request.
 func (d *planner) planForced(s State, v View, to pgcluster.NodeID) *PlanForced {
-	out := &PlanForced{Warnings: d.warnAboutSubscriptions()}
+	out := &PlanForced{Warning: strings.Join(d.warnAboutSubscriptions(), "; ")}
 	if d.canReplayArchive() {
 		out.MaxReplay = d.p.MaxReplay
 	}

@@ -161,7 +161,10 @@ func writeDataLoss(b *strings.Builder, p failover.Plan, replay ReplayFlag) {
 		display.WriteWrapped(b, "  ", "%s is refused: %s", command, forced.Refused)
 	}
 	if forced.To != "" {
-		b.WriteString(replay.DescribeReplay(forced.MaxReplay) + display.FormatWarnings(forced.Warnings))
+		b.WriteString(replay.DescribeReplay(forced.MaxReplay))
+		if forced.Warning != "" {
+			b.WriteString(display.FormatWarnings([]string{forced.Warning}))
+		}
 	}
 }
 
