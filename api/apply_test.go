@@ -262,3 +262,18 @@ func TestApply_waitingFlag(t *testing.T) {
 	o.want(200, "ann", applyRoute, request, `"waiting"`)
 	o.want(200, "bob", "POST /v1/flags/f/approve", fmt.Sprintf(`{"proposal":%d}`, testkit.Must(o.Store.Flags().Get(t.Context(), "f"))(t).Proposal.ID))
 }
+
+func TestApply_remembersAResolvedConflictAfterTheApproval(t *testing.T) {
+	t.Parallel()
+	const flag = `{"key":"f","default":false,"rules":[{"when":"country == 'DE'","value":true,"percent":%d},{"when":"country == 'AT'","value":true,"percent":%d}]}`
+	request := func(more string, percent int) string {
+		return fmt.Sprintf(`{%s "merge":true,"flags":[`+flag+`]}`, more, percent, percent)
+	}
+	o := newTeamNode(t)
+	o.want(200, "ann", applyRoute, request("", 10))
+	o.want(200, "bob", "PUT /v1/flags/f", fmt.Sprintf(flag, 0, 10))
+	o.guardEverything()
+	o.want(200, "ann", applyRoute, request(`"prefer":"cluster",`, 50), `"waiting"`)
+	o.want(200, "bob", "POST /v1/flags/f/approve", fmt.Sprintf(`{"proposal":%d}`, testkit.Must(o.Store.Flags().Get(t.Context(), "f"))(t).Proposal.ID))
+	o.want(200, "ann", applyRoute, request("", 50), `"steps":[]`, `"kept"`)
+}

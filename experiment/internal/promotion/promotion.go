@@ -6,6 +6,7 @@
 package promotion
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -152,9 +153,10 @@ func (k Kind[T]) Equal(a, b T) (bool, error) {
 }
 
 // TookEffect reports whether a change from base to file, which waited for approval, is part of one of the given later versions.
-func (k Kind[T]) TookEffect(base *T, file T, later []Version[T]) (bool, error) {
+// prefer is the side that won the change's conflicts, if it had any.
+func (k Kind[T]) TookEffect(base *T, file T, later []Version[T], prefer Side) (bool, error) {
 	for _, v := range later {
-		merged, err := k.Merge(Object[T]{File: file, Base: base, Cluster: &v.Definition}, PreferFile)
+		merged, err := k.Merge(Object[T]{File: file, Base: base, Cluster: &v.Definition}, cmp.Or(prefer, PreferFile))
 		if err != nil {
 			return false, err
 		}

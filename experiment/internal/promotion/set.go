@@ -249,7 +249,7 @@ func readObject[T any](ctx context.Context, histories Histories, s subject[T], e
 		return o, err
 	}
 	later := slices.DeleteFunc(slices.Clone(o.History), func(v Version[T]) bool { return v.Number <= e.WaitingVersion })
-	if tookEffect, err := s.rules.TookEffect(o.Base, *waiting, later); err != nil || !tookEffect {
+	if tookEffect, err := s.rules.TookEffect(o.Base, *waiting, later, Side(e.WaitingPrefer)); err != nil || !tookEffect {
 		return o, err
 	}
 	e.Record = e.withApplied(e.Waiting)
