@@ -18,7 +18,11 @@ func viewerAndAdminRoles(o operation) []access.Role {
 	switch {
 	case at("/v1/access"):
 		return []access.Role{access.RoleAdmin}
-	case at("/v1/power", "/v1/links"), o.method == http.MethodGet && !personal && at("/v1/experiments", "/v1/layers", "/v1/domains", "/v1/segments", "/v1/series", "/v1/flags", "/v1/gists", "/v1/metrics", "/v1/event-types", "/v1/received-names", "/v1/pending-approvals", "/v1/change-requests", "/v1/usage", "/v1/leases", "/v1/models", "/v1/item-rules"):
+	case o.path == "/v1/lost-writes":
+		return []access.Role{access.RoleDBA, access.RoleExperimenter}
+	case at("/v1/lost-writes"):
+		return []access.Role{access.RoleDBA}
+	case at("/v1/power", "/v1/links", "/v1/apply"), o.method == http.MethodGet && !personal && at("/v1/experiments", "/v1/layers", "/v1/domains", "/v1/segments", "/v1/series", "/v1/flags", "/v1/gists", "/v1/metrics", "/v1/event-types", "/v1/received-names", "/v1/pending-approvals", "/v1/change-requests", "/v1/usage", "/v1/leases", "/v1/models", "/v1/item-rules"):
 		return []access.Role{access.RoleExperimenter, access.RoleViewer}
 	case at("/v1/flags", "/v1/change-requests", "/v1/metrics", "/v1/exclusions", "/v1/explain", "/v1/leases", "/v1/models"):
 		return []access.Role{access.RoleExperimenter}
