@@ -146,7 +146,7 @@ func TestPlans_announceTheReplayAndTheSubscriptions(t *testing.T) {
 		t.Errorf("site promotion = %+v", plan)
 	}
 	plan := failover.PlanFailover(failoverState(failover.PhaseRecruit), newView(standby("n2", pledged(2), hasArchive, subscribes)), policy, "").Forced
-	if plan.To != "n2" || plan.MaxReplay != policy.MaxReplay || len(plan.Warnings) != 1 {
+	if plan.To != "n2" || plan.MaxReplay != policy.MaxReplay || plan.Warning == "" {
 		t.Errorf("forced failover = %+v", plan)
 	}
 }

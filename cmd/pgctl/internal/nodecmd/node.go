@@ -133,7 +133,7 @@ func (c *nodeRemoveCmd) Run(ctx context.Context, env *command.Env) error {
 		return env.DryRun(ctx, "remove "+c.Node+" from the cluster"+andEnter, command.RequireMember(id), command.RequireNotPrimary(id))
 	}
 	if !c.Yes {
-		risk += "\nIf the node was lost in a forced failover, xpd can no longer recover its writes."
+		risk += "\nWrites that it lost in a forced failover can no longer be recovered."
 		if err := env.Confirm(ctx, "Remove %s from the cluster%s?\nIts PostgreSQL stops, and its name cannot be used again.%s", c.Node, andEnter, risk); err != nil {
 			return err
 		}
