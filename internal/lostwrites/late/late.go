@@ -9,7 +9,7 @@ import (
 )
 
 // Writer stores rows by the rules for data that arrives late. Every method is idempotent, and discards the rows from before an erasure.
-type Writer interface { //nolint:iface // The store and the recovery share this interface.
+type Writer interface { //nolint:iface,interfacebloat // The store and the recovery share this interface, which has a method for each kind of write.
 	AliasAt(ctx context.Context, from, to experiment.Unit, at time.Time) error
 	ForgetUnit(ctx context.Context, u experiment.Unit) (experiment.Forgotten, error)
 	ImportAssignments(ctx context.Context, in experiment.AssignmentImport) (experiment.ImportResult, error)
