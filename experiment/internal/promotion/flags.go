@@ -98,8 +98,8 @@ type knownRule struct {
 	key, text string
 }
 
-// identifyRules gives equal keys to the forms of one rule, because rules have no keys of their own. In doubt it takes two rules for
-// the same rule, which at worst causes a conflict.
+// identifyRules gives equal keys to the forms of one rule, because rules have no keys of their own. It can pair the wrong rules,
+// so flagReview also checks the values that the merged flag serves.
 func identifyRules(copies [][]string) [][]string {
 	const cluster, base, file = 0, 1, 2
 	keys := make([][]string, len(copies))
