@@ -7,5 +7,5 @@ import "embed"
 
 // Files has the Markdown pages and their images.
 //
-//go:embed *.md */*.md internals/decisions/*.md images
+//go:embed *.md */*.md internals/*/*.md images
 var Files embed.FS

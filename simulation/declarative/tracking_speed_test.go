@@ -12,7 +12,7 @@ import (
 	"github.com/xpd-platform/xpd/simulation/clustertest"
 )
 
-// TestTrackingSpeed prints the figures of the section "SQL tracking" in docs/reference/benchmarks.md.
+// TestTrackingSpeed prints the figures of the section "SQL tracking" in docs/internals/benchmarks/data.md.
 func TestTrackingSpeed(t *testing.T) { //nolint:paralleltest // a benchmark
 	if os.Getenv("XPD_BENCH") != "tracking" {
 		t.Skip("make bench-tracking runs this test")

@@ -1,5 +1,5 @@
 // Package speed benchmarks the latency and throughput of a local cluster, and identifies the bottlenecks.
-// docs/reference/benchmarks.md describes the method and the results.
+// docs/internals/benchmarks/requests.md describes the method and the results.
 //
 // The load generator runs in a different process than the nodes but shares their CPUs, so it is minimal and uses
 // persistent connections. Fixed-rate loads are open-loop with Poisson arrivals, and latency is measured from each

@@ -11,7 +11,7 @@ import (
 	"github.com/xpd-platform/xpd/tuning"
 )
 
-var update = flag.Bool("update", false, "write what is recorded into docs/reference/benchmarks.md")
+var update = flag.Bool("update", false, "write what is recorded into docs/internals/benchmarks/tuning.md")
 
 func readJSON(t *testing.T, path string, v any) {
 	t.Helper()
@@ -63,7 +63,7 @@ func TestRecommendations_nameTheirExperiments(t *testing.T) {
 	}
 }
 
-// docs/reference/benchmarks.md shows the results in tuning/measured.json, and every result belongs to an existing experiment.
+// docs/internals/benchmarks/tuning.md shows the results in tuning/measured.json, and every result belongs to an existing experiment.
 func TestPage_showsWhatIsRecorded(t *testing.T) {
 	t.Parallel()
 	var recorded Report
@@ -73,7 +73,7 @@ func TestPage_showsWhatIsRecorded(t *testing.T) {
 			t.Errorf("tuning/measured.json: there is no experiment %q: run make bench-tuning RECORD=1", r.Name)
 		}
 	}
-	const page, begin, end = "../../docs/reference/benchmarks.md", "<!-- make bench-tuning RECORD=1 -->\n", "<!-- end -->\n"
+	const page, begin, end = "../../docs/internals/benchmarks/tuning.md", "<!-- make bench-tuning RECORD=1 -->\n", "<!-- end -->\n"
 	text, err := os.ReadFile(page)
 	if err != nil {
 		t.Fatal(err)

@@ -68,7 +68,7 @@ func TestReport_markdown(t *testing.T) {
 	}
 }
 
-// The output of --json is the source of docs/reference/benchmarks.md and of the recommendations.
+// The output of --json is the source of docs/internals/benchmarks/tuning.md and of the recommendations.
 func TestReport_survivesJSON(t *testing.T) {
 	t.Parallel()
 	text, err := json.Marshal(sampleReport())

@@ -72,7 +72,7 @@ func (r Report) WriteText(w io.Writer) error {
 	return nil
 }
 
-// Markdown returns the report as a table for docs/reference/benchmarks.md.
+// Markdown returns the report as a table for docs/internals/benchmarks/tuning.md.
 func (r Report) Markdown() string {
 	if len(r.Results) == 0 {
 		return "No results are recorded yet.\n"
