@@ -32,7 +32,7 @@ export interface ClientOptions {
   timeout?: number;
   /** A file with the certificates to trust instead of the default ones. */
   caFile?: string;
-  /** The limit on unsent events, and separately on unsent exposures. The default is 10,000. */
+  /** The limit on unsent events, and separately on unsent exposures and merges. The default is 10,000. */
   queueSize?: number;
   /** The default is `console`. */
   logger?: Logger;
@@ -105,7 +105,7 @@ export interface Treatments extends Iterable<Treatment> {
   value: ValueGetter;
 }
 
-/** The number of events and exposures that a client has waiting, has delivered and has lost. */
+/** The number of events, exposures and merges that a client has waiting, has delivered and has lost. */
 export interface Stats {
   queued: number;
   sent: number;
@@ -113,8 +113,8 @@ export interface Stats {
 }
 
 /**
- * Gets treatments from xpd, and sends exposures and events in the background. Create one client at startup.
- * `flag`, `treatment`, `treatments`, `expose` and `track` neither throw nor reject: they report problems to the logger.
+ * Gets treatments from xpd, and sends exposures, events and queued merges in the background. Create one client at startup.
+ * `flag`, `treatment`, `treatments`, `expose`, `track` and `queueAlias` neither throw nor reject: they report problems to the logger.
  */
 export class Client {
   /**
@@ -154,9 +154,15 @@ export class Client {
 
   /**
    * Merges an anonymous ID into an account's ID at sign-in. Resolves to false if xpd keeps the IDs separate, as on a shared device.
-   * Rejects if an ID is invalid or the request fails. The default timeout is 5000 ms.
+   * Rejects if an ID is invalid or the request fails. The default timeout is 5000 ms. `queueAlias` retries through an outage.
    */
   alias(anonymous: UnitLike, account: UnitLike, options?: { timeout?: number }): Promise<boolean>;
+
+  /**
+   * Queues the merge of an anonymous ID into an account's ID. Returns false if the merge was lost, as `track` does.
+   * Merges are sent in the order of the calls. If xpd keeps the IDs separate, as on a shared device, `stats().conflicts` counts that.
+   */
+  queueAlias(anonymous: UnitLike, account: UnitLike): boolean;
 
   /** Waits until xpd has responded to everything that is queued now. After the timeout (5000 ms), resolves to false and keeps the rest. */
   flush(options?: { timeout?: number }): Promise<boolean>;
@@ -164,7 +170,8 @@ export class Client {
   /** Flushes, counts the rest as lost, and closes the connections. */
   close(options?: { timeout?: number }): Promise<boolean>;
 
-  stats(): Stats;
+  /** `conflicts` counts the queued merges whose IDs xpd kept separate. That property is not enumerable. */
+  stats(): Stats & { readonly conflicts: number };
 }
 
 /** No address completed the request in time. The request may have taken effect, and a retry is safe. */

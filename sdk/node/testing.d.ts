@@ -20,7 +20,7 @@ export interface RecordedEvent {
  */
 export class FakeClient extends Client {
   constructor(options?: { logger?: Logger });
-  /** While this is true, treatments have their fallbacks and `alias` fails. */
+  /** While this is true, treatments have their fallbacks and `alias` fails. `track` and `queueAlias` always take effect at once. */
   down: boolean;
   events: RecordedEvent[];
   /** Each unit and experiment key, once. */

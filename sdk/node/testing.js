@@ -78,13 +78,24 @@ class FakeSession extends Session {
   async post(request) {
     this.checkAvailable();
     const alias = JSON.parse(request.buildBody());
-    const earlier = this.fake.aliases.find(({ from }) => isSameUnit(from, alias.from));
-    if (!earlier) {
-      this.fake.aliases.push(alias);
-    } else if (!isSameUnit(earlier.to, alias.to)) {
+    if (!this.mergeIDs(alias.from, alias.to)) {
       throw new RejectedError("the anonymous ID belongs to another account", 409, "/problems/not-joined");
     }
     return alias;
+  }
+
+  /** @type {Session["addMerge"]} */
+  addMerge(from, to) {
+    if (this.mergeIDs(from, to)) this.merges.sent++;
+    else this.merges.recordConflict();
+    return true;
+  }
+
+  /** @type {(from: Unit, to: Unit) => boolean} */
+  mergeIDs(from, to) {
+    const earlier = this.fake.aliases.find((alias) => isSameUnit(alias.from, from));
+    if (!earlier) this.fake.aliases.push({ from, to });
+    return !earlier || isSameUnit(earlier.to, to);
   }
 
   /** @type {Session["addEvent"]} */

@@ -132,9 +132,21 @@ class Client {
     }
   }
 
+  /** @type {API["queueAlias"]} */
+  queueAlias(anonymous, account) {
+    try {
+      const [from, to] = [parseUnit(anonymous), parseUnit(account)];
+      if (from.type !== to.type) throw new TypeError(`both IDs must have the same unit type, but have "${from.type}" and "${to.type}"`);
+      return this._session.addMerge(from, to);
+    } catch (error) {
+      this._session.merges.recordLoss("invalid", `the merge is invalid: ${toError(error).message}`);
+      return false;
+    }
+  }
+
   /** @type {API["flush"]} */
   flush({ timeout = FLUSH_TIMEOUT } = {}) {
-    return this._session.dispatcher.flush(timeout);
+    return this._session.flush(timeout);
   }
 
   /** @type {API["close"]} */
@@ -144,8 +156,14 @@ class Client {
 
   /** @type {API["stats"]} */
   stats() {
-    const { events, exposures } = this._session;
-    return { queued: events.entries.size + exposures.entries.size, sent: events.sent + exposures.sent, lost: events.lost + exposures.lost };
+    const { queues, merges } = this._session;
+    const stats = { queued: 0, sent: 0, lost: 0, conflicts: merges.conflicts };
+    for (const { entries, sent, lost } of queues) {
+      stats.queued += entries.size;
+      stats.sent += sent;
+      stats.lost += lost;
+    }
+    return Object.defineProperty(stats, "conflicts", { enumerable: false }); // Callers compare and iterate over the three counts.
   }
 }
 

@@ -1,20 +1,21 @@
-// The bounded queues from which events and exposures are sent in the background.
+// The bounded queues from which events, exposures and merges are sent in the background.
 "use strict";
 
 const { RejectedError, toError } = require("./errors");
 
 const MAX_ENTRY_BYTES = 64e3;
 const MAX_BATCH_BYTES = 500e3; // half of a node's limit
+const CONFLICT = "conflict"; // xpd has received a merge and keeps its IDs separate, which is not a loss
 
 /** @typedef {{ number: number, text: string, bytes: number, inFlight: boolean, onLoss?: () => void }} Entry */
 
 /**
  * @typedef {object} QueueOptions
- * @property {string} kind "event" or "exposure"
+ * @property {string} kind "event", "exposure" or "merge"
  * @property {number} capacity
  * @property {number} batchSize
  * @property {number} maxRequests The limit on concurrent requests.
- * @property {(batch: string[]) => Promise<string[]>} send Resolves to the reason for which xpd rejected each entry, or "".
+ * @property {(batch: string[]) => Promise<string[]>} send Resolves to the reason for which xpd rejected each entry, CONFLICT or "".
  * @property {import("./errors").ThrottledLog} log
  */
 
@@ -29,6 +30,7 @@ class Queue {
     this.requests = 0;
     this.sent = 0;
     this.lost = 0;
+    this.conflicts = 0;
     this.closed = false;
     this.lastError = "no response";
   }
@@ -64,6 +66,11 @@ class Queue {
     const { kind, log } = this.options;
     this.lost += count;
     log.warn(`${kind} ${topic}`, `lost ${count} ${kind}(s), ${this.lost} in total: ${cause}`, "error");
+  }
+
+  recordConflict() {
+    this.conflicts++;
+    this.options.log.warn(CONFLICT, `xpd kept the IDs of a queued merge separate, as on a shared device (${this.conflicts} in total)`);
   }
 
   /**
@@ -156,12 +163,14 @@ class Queue {
       if (!this.entries.delete(entry)) continue;
       if (!rejections[i]) {
         this.sent++;
-        continue;
+      } else if (rejections[i] === CONFLICT) {
+        this.recordConflict();
+      } else {
+        if (entry.onLoss) entry.onLoss();
+        this.recordLoss("rejected", `xpd rejected the ${this.options.kind}: ${rejections[i]}`);
       }
-      if (entry.onLoss) entry.onLoss();
-      this.recordLoss("rejected", `xpd rejected the ${this.options.kind}: ${rejections[i]}`);
     }
   }
 }
 
-module.exports = { Queue };
+module.exports = { CONFLICT, Queue };

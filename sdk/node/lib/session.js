@@ -7,7 +7,7 @@ const { createStamp } = require("./encoding");
 const { RejectedError, UnavailableError } = require("./errors");
 const { ExposureCache } = require("./exposure-cache");
 const { encodeJSON } = require("./json");
-const { Queue } = require("./queue");
+const { CONFLICT, Queue } = require("./queue");
 const { Call } = require("./transport");
 
 const BACKGROUND_TIMEOUT = 20e3; // milliseconds; longer than a node waits for a new primary
@@ -33,7 +33,12 @@ class Session {
     // Events have one request at a time, because older nodes order a purchase and its correction by their arrival.
     this.events = new Queue({ kind: "event", capacity, batchSize: 400, maxRequests: 1, log, send: (b) => this.sendEvents(b) });
     this.exposures = new Queue({ kind: "exposure", capacity, batchSize: 1, maxRequests: 32, log, send: (b) => this.sendExposure(b[0]) });
+    // Merges have one request at a time, because a shared device belongs to its first user.
+    this.merges = new Queue({ kind: "merge", capacity, batchSize: 1, maxRequests: 1, log, send: (b) => this.sendMerge(b[0]) });
+    this.queues = [this.events, this.exposures, this.merges];
     this.dispatcher = new Dispatcher([this.events, this.exposures]);
+    // During an outage, an older edge refuses merges but accepts events. The merges must therefore not pause the other queues.
+    this.mergeDispatcher = new Dispatcher([this.merges]);
     /** @type {Set<Call>} */
     this.calls = new Set();
     this.exposed = new ExposureCache();
@@ -110,16 +115,33 @@ class Session {
     return added;
   }
 
+  /** @type {(from: Unit, to: Unit) => boolean} */
+  addMerge(from, to) {
+    const added = this.merges.add(JSON.stringify({ from, to, merged_at: createStamp() }));
+    if (added) this.mergeDispatcher.wake();
+    return added;
+  }
+
+  /**
+   * @param {number} timeout
+   * @returns {Promise<boolean>}
+   */
+  async flush(timeout) {
+    return (await Promise.all([this.dispatcher.flush(timeout), this.mergeDispatcher.flush(timeout)])).every(Boolean);
+  }
+
   /**
    * @param {number} timeout
    * @returns {Promise<boolean>}
    */
   async close(timeout) {
-    const flushed = await this.dispatcher.flush(timeout);
-    this.events.closed = this.exposures.closed = true;
+    const flushed = await this.flush(timeout);
+    for (const queue of this.queues) queue.closed = true;
     this.dispatcher.discard();
-    if (this.events.lost + this.exposures.lost > 0) {
-      this.log.warn("total", `this client lost ${this.events.lost} event(s) and ${this.exposures.lost} exposure(s)`, "error");
+    this.mergeDispatcher.discard();
+    if (this.queues.some((queue) => queue.lost > 0)) {
+      const merges = this.merges.lost > 0 ? `, and ${this.merges.lost} merge(s)` : "";
+      this.log.warn("total", `this client lost ${this.events.lost} event(s) and ${this.exposures.lost} exposure(s)${merges}`, "error");
     }
     for (const call of this.calls) call.finish(new UnavailableError("the client is closed"));
     for (const address of this.addresses) address.agent.destroy();
@@ -156,6 +178,25 @@ class Session {
     // xpd keeps a pending exposure until the assignment arrives, which may never happen.
     if (pending) this.exposed.forget(JSON.parse(exposure).unit, experiment);
     return [!pending && ["not_assigned", "unknown_experiment"].includes(result) ? `${experiment}: ${result}` : ""];
+  }
+
+  /**
+   * @param {string} merge
+   * @returns {Promise<string[]>}
+   */
+  async sendMerge(merge) {
+    const request = { timeout: BACKGROUND_TIMEOUT, retry: false, background: true, respondAsync: true };
+    const post = (/** @type {string} */ body) => this.post({ ...request, path: "/v1/aliases", buildBody: () => body });
+    try {
+      await post(merge).catch((error) => {
+        if (error.type !== "/problems/unknown-field") throw error; // Older nodes and edges reject the time.
+        return post(JSON.stringify({ ...JSON.parse(merge), merged_at: undefined }));
+      });
+      return [""];
+    } catch (error) {
+      if (error instanceof RejectedError && error.status === 409) return [CONFLICT];
+      throw error;
+    }
   }
 
   /**

@@ -25,6 +25,7 @@ const RESULT_FIELDS = { "/v1/treatments": "treatments", "/v1/exposures": "exposu
  * @property {number} timeout
  * @property {boolean} retry If false, the request fails as soon as every address has failed.
  * @property {string} [delay] The header Xpd-Delay.
+ * @property {boolean} [respondAsync] Lets an edge spool the request. Any 2xx status is then a success.
  * @property {boolean} [background] A background request is hedged later, and does not keep the process alive.
  */
 
@@ -43,7 +44,11 @@ class Call {
    */
   constructor(addresses, token, request, done) {
     this.addresses = addresses;
-    this.headers = { ...(token && { Authorization: `Bearer ${token}` }), ...(request.delay && { "Xpd-Delay": request.delay }) };
+    this.headers = {
+      ...(token && { Authorization: `Bearer ${token}` }),
+      ...(request.delay && { "Xpd-Delay": request.delay }),
+      ...(request.respondAsync && { Prefer: "respond-async" }),
+    };
     this.request = request;
     this.done = done;
     this.hedgeDelay = Math.min(request.background ? LATER_HEDGE_DELAY : HEDGE_DELAY, request.timeout / 3);
@@ -107,7 +112,8 @@ class Call {
    */
   interpret(address, { status, body, hasRetryAfter }) {
     const parsed = parseObject(body);
-    if (status === 200 && parsed[RESULT_FIELDS[this.request.path]]) {
+    const hasResult = status === 200 && parsed[RESULT_FIELDS[this.request.path]];
+    if (hasResult || (this.request.respondAsync && status >= 200 && status < 300)) {
       address.avoidUntil = 0;
       this.responder = address;
       return this.finish(null, parsed);

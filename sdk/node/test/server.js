@@ -36,7 +36,7 @@ class Server {
   constructor(script) {
     this.script = script;
     this.url = "";
-    /** @type {{ path: string, body: any, authorization?: string, delay?: unknown }[]} */
+    /** @type {{ path: string, body: any, authorization?: string, delay?: unknown, prefer?: unknown }[]} */
     this.requests = [];
     /** @type {(import("../testing").RecordedEvent & { created_at?: string })[]} The events that got the normal response. */
     this.events = [];
@@ -53,7 +53,7 @@ class Server {
 
   /** @type {(request: http.IncomingMessage, body: any, response: http.ServerResponse) => Promise<unknown>} */
   async respond({ url: path = "", headers, socket }, body, response) {
-    this.requests.push({ path, body, authorization: headers.authorization, delay: headers["xpd-delay"] });
+    this.requests.push({ path, body, authorization: headers.authorization, delay: headers["xpd-delay"], prefer: headers.prefer });
     this.receivedSiteTerm = String(headers["xpd-site-term"] || "");
     if (this.siteTerm) response.setHeader("Xpd-Site-Term", this.siteTerm);
     const reply = await this.script(path, body);

@@ -49,6 +49,7 @@ class Server(socketserver.ThreadingTCPServer):
         self.events: list[JSON] = []  # those that got the normal response
         self.authorization: Optional[str] = None  # of the latest request
         self.delays: list[str] = []  # the header Xpd-Delay of each request
+        self.preferences: list[str] = []  # the header Prefer of each request
         self.site_term = ""  # the header Xpd-Site-Term of responses
         self.received_site_term = ""  # of the latest request
         self.connections = 0
@@ -70,6 +71,7 @@ class Handler(BaseHTTPRequestHandler):
         body = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
         self.server.authorization = self.headers["Authorization"]
         self.server.delays.append(self.headers.get("Xpd-Delay", ""))
+        self.server.preferences.append(self.headers.get("Prefer", ""))
         self.server.received_site_term = self.headers.get("Xpd-Site-Term", "")
         self.server.requests.append((self.path, body))
         reply = self.server.script(self.path, body) if self.server.script else None

@@ -21,12 +21,19 @@ Attributes = Optional[Mapping[str, object]]
 Keys = Optional[Sequence[str]]
 
 
-class Stats(NamedTuple):
-    """The number of events and exposures that this process has waiting, has delivered and has lost."""
-
+class _Counts(NamedTuple):
     queued: int
     sent: int
     lost: int
+
+
+class Stats(_Counts):
+    """The number of events, exposures and merges that this process has waiting, has delivered and has lost.
+
+    `conflicts` counts the queued merges whose IDs xpd kept separate. It is not an item of the tuple, because callers unpack three items.
+    """
+
+    conflicts: int = 0
 
 
 class BaseClient:
@@ -45,7 +52,7 @@ class BaseClient:
 
         `addresses` are the URLs of the nodes or of an edge in order of preference, as a list or separated by commas. `timeout` limits
         a request for treatments, in seconds. `ca_file` has the certificates to trust instead of the host's. `queue_size` limits the
-        unsent events, and separately the unsent exposures.
+        unsent events, and separately the unsent exposures and merges.
         """
         parsed = [Address(url.strip()) for url in (addresses.split(",") if isinstance(addresses, str) else addresses)]
         if not parsed:
@@ -117,10 +124,27 @@ class BaseClient:
             session.events.record_loss("invalid", f"the {event_type!r} event is invalid: {error}")
             return False
 
+    def queue_alias(self, anonymous: UnitLike, account: UnitLike) -> bool:
+        """Queue the merge of an anonymous ID into an account's ID. Return False if the merge was lost, as `track` does.
+
+        Merges are sent in the order of the calls. If xpd keeps the IDs separate, as on a shared device, `stats().conflicts` counts that.
+        """
+        session = self._get_session()
+        try:
+            source, target = parse_unit(anonymous), parse_unit(account)
+            if source.type != target.type:
+                raise ValueError(f"both IDs must have the same unit type, but have {source.type!r} and {target.type!r}")
+            return session.add_merge(source, target)
+        except ValueError as error:
+            session.merges.record_loss("invalid", f"the merge is invalid: {error}")
+            return False
+
     def stats(self) -> Stats:
         session = self._get_session()
-        events, exposures = session.events, session.exposures
-        return Stats(len(events) + len(exposures), events.sent + exposures.sent, events.lost + exposures.lost)
+        queues = session.queues
+        stats = Stats(sum(len(q) for q in queues), sum(q.sent for q in queues), sum(q.lost for q in queues))
+        stats.conflicts = session.merges.conflicts
+        return stats
 
     def _fetch_flag(self, unit: UnitLike, key: str, default: T, attributes: Attributes) -> Operation[T]:
         if key == "*":  # xpd would enroll the unit in the experiments of all flags.

@@ -16,10 +16,10 @@ ALIAS_TIMEOUT = 5.0  # seconds
 
 
 class Client(BaseClient):
-    """Gets treatments from xpd, and sends exposures and events in the background.
+    """Gets treatments from xpd, and sends exposures, events and queued merges in the background.
 
     Create one client at startup. The client is safe to share between threads and to use after a fork. `treatment`, `treatments`,
-    `flag`, `expose` and `track` raise no errors: they report problems to the logger "xpd".
+    `flag`, `expose`, `track` and `queue_alias` raise no errors: they report problems to the logger "xpd".
     """
 
     def flag(self, unit: UnitLike, key: str, default: T, *, attributes: Attributes = None) -> T:
@@ -47,7 +47,7 @@ class Client(BaseClient):
         """Merge an anonymous ID into an account's ID at sign-in, and wait until xpd has stored the merge.
 
         Return False if xpd keeps the IDs separate, as on a shared device. Raise ValueError for an invalid ID, and xpd.Error if the
-        request fails.
+        request fails. `queue_alias` does not wait, and retries through an outage.
         """
         return run(self._merge_ids(anonymous, account, timeout))
 
@@ -67,7 +67,7 @@ class Client(BaseClient):
 
 
 class AsyncClient(BaseClient):
-    """Client for asyncio. The methods that wait for xpd are coroutines, and `expose` and `track` return at once.
+    """Client for asyncio. The methods that wait for xpd are coroutines, and `expose`, `track` and `queue_alias` return at once.
 
     The client belongs to no event loop, so you can create the client at import time and share it between loops.
     """

@@ -1,4 +1,4 @@
-"""The bounded queues from which background threads send events and exposures."""
+"""The bounded queues from which background threads send events, exposures and merges."""
 
 import itertools
 import logging
@@ -18,7 +18,9 @@ REQUEST_TIMEOUT = 20.0  # seconds; longer than a node waits for a new primary
 IDLE_TIME = 10.0  # seconds after which an idle thread exits
 INLINE_PAUSE = 10.0  # seconds for which add does not wait again, after xpd has not responded in time
 
-# Sends a batch within a timeout. For each entry, the result has the reason for which xpd rejected the entry, or None.
+CONFLICT = "conflict"  # xpd has received a merge and keeps its IDs separate, which is not a loss
+
+# Sends a batch within a timeout. For each entry, the result has the reason for which xpd rejected the entry, CONFLICT or None.
 Send = Callable[[list[bytes], float], list[Optional[str]]]
 
 
@@ -35,7 +37,7 @@ class Queue:
 
     Threads start on demand and send at once. Entries that arrive during a request form the next batch. Where uWSGI allows no sender
     threads, `add` sends from the caller's thread, for at most `inline_timeout` seconds. Where uWSGI allows no flush at exit, `add`
-    waits equally long for the delivery.
+    waits equally long for the delivery. With `max_threads=1`, xpd receives the entries in order, whichever thread sends them.
     """
 
     def __init__(
@@ -43,6 +45,7 @@ class Queue:
     ) -> None:
         self.sent = 0
         self.lost = 0
+        self.conflicts = 0
         self._kind, self._send, self._log = kind, send, log
         self._capacity, self._batch_size, self._max_threads = capacity, batch_size, max_threads
         self._inline_timeout, self._inline_paused_until = inline_timeout, 0.0
@@ -90,6 +93,11 @@ class Queue:
         with self._has_work:
             self.lost += count
         self._log.warn(f"{self._kind} {topic}", f"lost {count} {self._kind}(s), {self.lost} in total: {cause}", logging.ERROR)
+
+    def record_conflict(self) -> None:
+        with self._has_work:
+            self.conflicts += 1
+        self._log.warn(CONFLICT, f"xpd kept the IDs of a queued merge separate, as on a shared device ({self.conflicts} in total)")
 
     def flush(self, deadline: float) -> bool:
         """Wait until the entries that are queued now have left the queue, and report whether that happened before the deadline."""
@@ -140,7 +148,7 @@ class Queue:
             with self._has_work:
                 batch = self._take_batch()
                 if not batch and not self._closed:
-                    self._has_work.wait_for(lambda: self._closed or any(not e.in_flight for e in self._entries.values()), IDLE_TIME)
+                    self._has_work.wait_for(lambda: self._closed or self._can_send(), IDLE_TIME)
                     batch = self._take_batch()
                 if not batch:
                     self._threads -= 1
@@ -148,7 +156,13 @@ class Queue:
             if pause := self._deliver(batch, REQUEST_TIMEOUT):
                 time.sleep(pause)
 
+    def _can_send(self) -> bool:
+        candidates = itertools.islice(self._entries.values(), 1 if self._max_threads == 1 else None)
+        return any(not entry.in_flight for entry in candidates)
+
     def _take_batch(self) -> list[_Entry]:
+        if not self._can_send():
+            return []
         batch, size = [], 0
         for entry in itertools.islice((e for e in self._entries.values() if not e.in_flight), self._batch_size):
             size += len(entry.text)
@@ -173,6 +187,9 @@ class Queue:
             with self._has_work:
                 for entry in batch:
                     entry.in_flight = False
+                if self._max_threads == 1:  # Another thread may be waiting for its turn.
+                    self._has_work.notify()
+                    self._has_progress.notify_all()
 
     def _send_or_split(self, batch: list[_Entry], timeout: float) -> None:
         """Send a batch. A batch that is refused because of its body is halved until the offending entry is isolated."""
@@ -189,7 +206,9 @@ class Queue:
         if len(rejections) != len(batch):
             raise ValueError(f"the response has {len(rejections)} results for {len(batch)} entries")
         for entry, rejection in zip(batch, rejections):
-            if rejection and not self._closed:
+            if rejection == CONFLICT:
+                self.record_conflict()
+            elif rejection and not self._closed:
                 if entry.on_loss:
                     entry.on_loss()
                 self.record_loss("rejected", f"xpd rejected the {self._kind}: {rejection}")

@@ -18,7 +18,7 @@ from ._encoding import encode_json, format_microseconds, format_now
 from ._errors import RejectedError, ThrottledLog, logger
 from ._exposure_cache import ExposureCache
 from ._operation import Operation, run
-from ._queue import Queue
+from ._queue import CONFLICT, Queue
 from ._site_term import SiteTerm
 from ._transport import JSON, LATER_HEDGE_DELAY, Request, send_request
 from ._treatments import Treatment
@@ -45,6 +45,9 @@ class Session:
         # Events have one thread, because older nodes order a purchase and its correction by their arrival.
         self.events = create_queue("event", self._send_events, batch_size=400, max_threads=1)
         self.exposures = create_queue("exposure", self._send_exposure, batch_size=1, max_threads=8)
+        # Merges have one thread, because a shared device belongs to its first user.
+        self.merges = create_queue("merge", self._send_merge, batch_size=1, max_threads=1)
+        self.queues = (self.events, self.exposures, self.merges)
         self._is_uwsgi_master = uwsgi.is_master()
         self._settings = settings
         self._process = identify_process()
@@ -63,8 +66,8 @@ class Session:
         """Take over the site term, and the queues of uWSGI's master, which never retries. xpd ignores the duplicates."""
         self._site_term.observe(ancestor._site_term.header)
         if ancestor is not self and ancestor._is_uwsgi_master:
-            self.events.add_all(ancestor.events)
-            self.exposures.add_all(ancestor.exposures)
+            for queue, inherited in zip(self.queues, ancestor.queues):
+                queue.add_all(inherited)
 
     def post(self, request: Request) -> Operation[JSON]:
         try:
@@ -84,9 +87,10 @@ class Session:
 
     def add_event(self, event: JSON) -> bool:
         """Queue an event with its creation stamp, which tells xpd the order of events that pass through different queues."""
-        with self._lock:
-            stamp = self._last_stamp = max(time.time_ns() // 1000, self._last_stamp + 1)
-        return self.events.add(encode_json({**event, "created_at": format_microseconds(stamp)}))
+        return self.events.add(encode_json({**event, "created_at": self._create_stamp()}))
+
+    def add_merge(self, anonymous: Unit, account: Unit) -> bool:
+        return self.merges.add(encode_json({"from": anonymous._asdict(), "to": account._asdict(), "merged_at": self._create_stamp()}))
 
     def add_exposure(self, unit: Unit, treatment: Treatment) -> bool:
         """Queue an exposure, unless the same exposure was queued recently."""
@@ -98,17 +102,24 @@ class Session:
 
     def flush(self, timeout: float) -> bool:
         deadline = time.monotonic() + timeout
-        return all([self.events.flush(deadline), self.exposures.flush(deadline)])
+        return all([queue.flush(deadline) for queue in self.queues])
 
     def close(self, timeout: float) -> bool:
         flushed = self.flush(timeout)
-        self.events.close()
-        self.exposures.close()
-        if not self._closed and self.events.lost + self.exposures.lost:
-            logger.error("xpd: this client lost %d event(s) and %d exposure(s)", self.events.lost, self.exposures.lost)
+        for queue in self.queues:
+            queue.close()
+        if not self._closed and any(queue.lost for queue in self.queues):
+            merges = f", and {self.merges.lost} merge(s)" if self.merges.lost else ""
+            logger.error("xpd: this client lost %d event(s) and %d exposure(s)%s", self.events.lost, self.exposures.lost, merges)
         self._closed = True
         self._close_connections()
         return flushed
+
+    def _create_stamp(self) -> str:
+        """Return the current time. Each result is later than the previous result."""
+        with self._lock:
+            stamp = self._last_stamp = max(time.time_ns() // 1000, self._last_stamp + 1)
+        return format_microseconds(stamp)
 
     def _close_connections(self) -> None:
         for pool in self._pools:
@@ -137,6 +148,23 @@ class Session:
             self._exposed.forget(Unit(**json.loads(batch[0])["unit"]), result["experiment"])
             return [None]
         return [f"{result['experiment']}: {result['result']}" if result["result"] in ("not_assigned", "unknown_experiment") else None]
+
+    def _send_merge(self, batch: list[bytes], timeout: float) -> list[Optional[str]]:
+        def post(body: bytes) -> list[Optional[str]]:
+            try:
+                run(self.post(Request("/v1/aliases", lambda: body, timeout, LATER_HEDGE_DELAY, retry=False, respond_async=True)))
+            except RejectedError as error:
+                if error.status != 409:
+                    raise
+                return [CONFLICT]
+            return [None]
+
+        try:
+            return post(batch[0])
+        except RejectedError as error:
+            if error.type != "/problems/unknown-field":  # Older nodes and edges reject the time, which is the last member.
+                raise
+        return post(batch[0].rpartition(b',"merged_at":')[0] + b"}")
 
     def _post_with_sent_at(self, path: str, body: bytes, timeout: float) -> JSON:
         """Add the current time to a JSON object and send it. xpd uses sent_at to correct the timestamps of a host with a wrong clock."""

@@ -34,6 +34,7 @@ class Request:
     hedge_delay: float = HEDGE_DELAY
     retry: bool = True  # if False, the request fails as soon as every address has failed
     delay: str = ""  # the header Xpd-Delay
+    respond_async: bool = False  # lets an edge spool the request; any 2xx status is then a success
 
 
 @dataclass
@@ -71,6 +72,8 @@ class Call:
     def __init__(self, pools: Sequence[Pool], token: str, request: Request) -> None:
         self._pools, self._request = pools, request
         self._headers = {"Authorization": token and f"Bearer {token}", "Xpd-Delay": request.delay}
+        if request.respond_async:
+            self._headers["Prefer"] = "respond-async"
         self.responder: Optional[Pool] = None  # the address that completed the request
         self._hedge_delay = min(request.hedge_delay, request.timeout / 3)
         self._stopwatch = _Stopwatch(request.timeout)
@@ -138,7 +141,8 @@ class Call:
     def _interpret(self, pool: Pool, response: Response) -> Optional[JSON]:
         """Return the result of a successful response, raise a final refusal, or record a failure that another address may not have."""
         status, body = response.status, _decode_object(response.body)
-        if status == 200 and body.get(RESULT_FIELDS[self._request.path]) is not None:
+        has_result = status == 200 and body.get(RESULT_FIELDS[self._request.path]) is not None
+        if has_result or self._request.respond_async and 200 <= status < 300:
             pool.avoid_until, self.responder = 0.0, pool
             return body
         from_xpd = str(body.get("type")).startswith("/problems/")

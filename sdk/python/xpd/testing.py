@@ -55,6 +55,7 @@ class FakeClient(_Fake, Client):
     """A Client that needs no server and starts no thread. The test chooses the treatments, and reads what the application recorded.
 
     The fake validates IDs and events as Client does. While `down` is True, treatments have their defaults and `alias` fails.
+    `track` and `queue_alias` always take effect at once.
     """
 
 
@@ -84,8 +85,7 @@ class _FakeSession(Session):
         """Merge two IDs. The other requests do not reach this method."""
         yield from self._connect()
         alias: JSON = json.loads(request.build_body())
-        account = Unit(**alias["to"])
-        if self._fake.aliases.setdefault(Unit(**alias["from"]), account) != account:
+        if not self._merge_ids(Unit(**alias["from"]), Unit(**alias["to"])):
             raise RejectedError("the anonymous ID belongs to another account", 409, "/problems/not-joined")
         return alias
 
@@ -101,6 +101,16 @@ class _FakeSession(Session):
             self._fake.exposures.append(entry)
             self.exposures.sent += 1
         return True
+
+    def add_merge(self, anonymous: Unit, account: Unit) -> bool:
+        if self._merge_ids(anonymous, account):
+            self.merges.sent += 1
+        else:
+            self.merges.record_conflict()
+        return True
+
+    def _merge_ids(self, anonymous: Unit, account: Unit) -> bool:
+        return self._fake.aliases.setdefault(anonymous, account) == account
 
     def _connect(self) -> Operation[None]:
         yield from ()  # The fake never waits.
