@@ -13,7 +13,7 @@ import (
 // sign-in. A successful merge removes both IDs from the treatment cache.
 //
 // A *Problem of type ProblemNotJoined means that from is already merged with another user, as happens on a shared
-// device. The two IDs then stay separate, and both keep working.
+// device. The two IDs then stay separate, and both keep working. After any other error, [Recorder.QueueAlias] can deliver the merge later.
 func (c *Client) Alias(ctx context.Context, from, to Unit) error {
 	return c.AliasAt(ctx, from, to, time.Time{})
 }
@@ -25,6 +25,11 @@ func (c *Client) AliasAt(ctx context.Context, from, to Unit, at time.Time) error
 	if err := c.do(ctx, call{method: http.MethodPost, path: "/v1/aliases", in: in, hedgeable: true}, nil); err != nil {
 		return err
 	}
-	c.treatments.deleteFunc(func(k treatmentsKey) bool { return k.unit == from || k.unit == to })
+	c.forgetTreatments(from, to)
 	return nil
+}
+
+// forgetTreatments removes two merged IDs from the treatment cache.
+func (c *Client) forgetTreatments(from, to Unit) {
+	c.treatments.deleteFunc(func(k treatmentsKey) bool { return k.unit == from || k.unit == to })
 }

@@ -113,6 +113,7 @@ type call struct {
 	ifMatch  string // the If-Match header, if not empty
 	operator string // the X-Xpd-Operator header, if not empty
 	eventIDs string // the X-Xpd-Event-Ids header, if not empty; see ImportPart.IDs
+	prefer   string // the Prefer header, if not empty
 	in       any    // the JSON body, or nil for none
 	lines    []byte // a body of tab-separated values, instead of in
 
@@ -182,6 +183,9 @@ func (c *Client) send(ctx context.Context, base string, q call, body []byte) ([]
 	}
 	if q.operator != "" {
 		req.Header.Set("X-Xpd-Operator", q.operator)
+	}
+	if q.prefer != "" {
+		req.Header.Set("Prefer", q.prefer)
 	}
 	if q.eventIDs != "" {
 		req.Header.Set("X-Xpd-Event-Ids", q.eventIDs)

@@ -25,7 +25,7 @@ const (
 	warnedCacheSize      = 100         // property names and messages remembered to rate-limit the log
 )
 
-// ErrFull means that a Recorder's queue is full and cannot accept another event or exposure. The limits are
+// ErrFull means that a Recorder's queue is full and cannot accept another event, exposure or merge. The limits are
 // RecorderOptions.MaxSpoolBytes on disk and RecorderOptions.Room in memory.
 var ErrFull = errors.New("client: the recorder's queue of unsent events is full")
 
@@ -33,7 +33,7 @@ var errClosed = errors.New("client: the recorder is closed")
 
 // RecorderOptions configures a Recorder. The zero value is valid.
 type RecorderOptions struct {
-	// Room is the number of events, and the number of exposures, that can be queued in memory. It defaults to 10,000. A
+	// Room is the number of events, of exposures and of merges that can each be queued in memory. It defaults to 10,000. A
 	// Recorder with a spool directory uses memory only while it cannot write to the directory.
 	Room int
 	// MaxSpoolBytes limits the size of this Recorder's files in the spool directory. It defaults to 1 GiB.
@@ -51,7 +51,7 @@ type RecorderOptions struct {
 	Logger *slog.Logger
 }
 
-// Recorder sends events and exposures in the background, so that the application never waits for them. It keeps each
+// Recorder sends events, exposures and merges in the background, so that the application never waits for them. It keeps each
 // entry until the service has stored it, and retries through failovers, token errors and load balancer errors. It drops
 // an entry only if the service rejects that entry's content. A Recorder is safe for concurrent use.
 type Recorder struct {
@@ -79,14 +79,17 @@ type Recorder struct {
 	mu          sync.Mutex
 	events      queue
 	exposures   queue
+	merges      queue
 	decisions   queue         // assignments that were made by local evaluation
 	progress    chan struct{} // closed and replaced whenever entries leave a queue
 	adopted     time.Time     // when Decisions.Flush last took over the queue files of exited processes
 	closed      bool
-	refused     uint64 // the number of events and exposures for which the queue was full
+	refused     uint64 // the number of events, exposures and merges for which the queue was full
 	lost        uint64 // the number of queued entries that were dropped
 	lastLoss    error  // the cause of the latest loss
 	lastFailure error  // the cause of the current delivery failure, if any
+
+	mergeConflicts uint64 // see RecorderStats
 }
 
 // limitedLog logs each message at most once a minute, for failures that repeat with every event.
@@ -142,7 +145,8 @@ func newRecorder(c *Client, o RecorderOptions) *Recorder {
 		c: c, o: o, batchReady: make(chan struct{}, 1), closing: make(chan struct{}), done: make(chan struct{}), flushing: make(semaphore, 1),
 		exposed: newTTLCache[exposureKey, queuedExposure](c.exposures.size, exposureTTL), warned: newTTLCache[string, bool](warnedCacheSize, time.Hour),
 		log:    limitedLog{o.Logger, newTTLCache[string, bool](warnedCacheSize, time.Minute)},
-		events: queue{kind: kindEvent}, exposures: queue{kind: kindExposure}, decisions: queue{kind: kindDecision}, progress: make(chan struct{}),
+		events: queue{kind: kindEvent}, exposures: queue{kind: kindExposure}, decisions: queue{kind: kindDecision}, merges: queue{kind: kindMerge},
+		progress: make(chan struct{}),
 	}
 }
 
@@ -228,11 +232,11 @@ func (r *Recorder) ExposeAt(u Unit, at time.Time, treatments ...Treatment) error
 	return nil
 }
 
-// enqueue queues an event or an exposure. It counts and logs a refusal, because many callers cannot act on the error.
+// enqueue queues an event, an exposure or a merge. It counts and logs a refusal, because many callers cannot act on the error.
 func (r *Recorder) enqueue(q *queue, v any) error {
 	text, err := json.Marshal(v)
 	if err != nil {
-		return fmt.Errorf("client: record an %s: %w", q.kind, err)
+		return fmt.Errorf("client: encode the %s: %w", q.kind, err)
 	}
 	if err = r.enqueueJSON(q, text); !errors.Is(err, ErrFull) {
 		return err
@@ -242,7 +246,7 @@ func (r *Recorder) enqueue(q *queue, v any) error {
 	r.mu.Unlock()
 	if r.log.allows("full") {
 		s := r.Stats()
-		r.o.Logger.Error("xpd: the queue is full, so new events and exposures are dropped; restore delivery, or raise "+
+		r.o.Logger.Error("xpd: the queue is full, so new events, exposures and merges are dropped; restore delivery, or raise "+
 			"RecorderOptions.MaxSpoolBytes (with a spool directory) or RecorderOptions.Room (without)",
 			"refused", s.Refused, "events", s.Events, "exposures", s.Exposures, "spool_bytes", s.SpoolBytes)
 	}
@@ -292,10 +296,10 @@ func signal(c chan struct{}) {
 	}
 }
 
-// Waiting returns the number of queued events, exposures and decisions that the service has not stored yet.
+// Waiting returns the number of queued events, exposures, merges and decisions that the service has not stored yet.
 func (r *Recorder) Waiting() int {
 	s := r.Stats()
-	return s.Events + s.Exposures + s.Assignments
+	return s.Events + s.Exposures + s.Assignments + s.Merges
 }
 
 // RecorderStats describes the queues of a Recorder, for metrics and health checks.
@@ -309,7 +313,10 @@ type RecorderStats struct {
 	SpoolFailing  bool  // the latest attempt to write or sync a file has failed
 
 	Lost    uint64 // entries that were queued and then dropped, for example because the service rejected them
-	Refused uint64 // events and exposures that were not queued, because the queue was full (ErrFull)
+	Refused uint64 // events, exposures and merges that were not queued, because the queue was full (ErrFull)
+
+	Merges         int    // the queued merges that the service has not stored yet
+	MergeConflicts uint64 // the queued merges whose IDs stayed separate (ProblemNotJoined); they do not count as lost
 }
 
 // Stats returns the current state of the queues, and the losses since the Recorder was created.
@@ -317,6 +324,7 @@ func (r *Recorder) Stats() RecorderStats {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	s := RecorderStats{Events: r.events.length(), Exposures: r.exposures.length(), Assignments: r.decisions.length(), Lost: r.lost, Refused: r.refused}
+	s.Merges, s.MergeConflicts = r.merges.length(), r.mergeConflicts
 	if r.spool != nil {
 		s.SpoolBytes, s.SpoolFailing = r.spool.status()
 		s.MaxSpoolBytes = r.o.MaxSpoolBytes
@@ -344,7 +352,7 @@ func (r *Recorder) Close(ctx context.Context) error {
 	if r.lost == 0 {
 		return nil
 	}
-	return fmt.Errorf("client: %d events or exposures were not stored; last error: %w", r.lost, r.lastLoss)
+	return fmt.Errorf("client: %d events, exposures or merges were not stored; last error: %w", r.lost, r.lastLoss)
 }
 
 // newID returns a time-ordered UUID, which the database inserts at the end of its index instead of at a random position.

@@ -13,7 +13,7 @@ import (
 // make Flush fail, because a retry cannot help. The log, Stats and Close report such a loss.
 func (r *Recorder) Flush(ctx context.Context) error {
 	r.mu.Lock()
-	var targets [3]int
+	var targets [kindCount]int
 	for i, q := range r.queues() {
 		targets[i] = q.added
 	}
@@ -40,7 +40,7 @@ func (r *Recorder) Flush(ctx context.Context) error {
 
 // countUnsent returns how many entries the queues must still finish to reach their targets, and a channel that is closed
 // when that number may have changed.
-func (r *Recorder) countUnsent(targets [3]int) (unsent int, _ <-chan struct{}) {
+func (r *Recorder) countUnsent(targets [kindCount]int) (unsent int, _ <-chan struct{}) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for i, q := range r.queues() {
@@ -71,7 +71,7 @@ func (r *Recorder) Sync(ctx context.Context) error {
 		return errors.New("client: sync: the recorder has no spool directory")
 	}
 	r.mu.Lock()
-	closed, inMemory := r.closed, r.events.inMemory+r.exposures.inMemory
+	closed, inMemory := r.closed, r.events.inMemory+r.exposures.inMemory+r.merges.inMemory
 	r.mu.Unlock()
 	if closed {
 		return errClosed

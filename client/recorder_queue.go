@@ -8,7 +8,7 @@ import (
 	"slices"
 )
 
-// entry is a queued event, exposure or decision. It is encoded when it is queued, so that the caller cannot modify it
+// entry is a queued event, exposure, merge or decision. It is encoded when it is queued, so that the caller cannot modify it
 // and encoding cannot fail later.
 type entry struct {
 	text json.RawMessage
@@ -100,7 +100,9 @@ func (s span) read(kind string, limit, maxBytes int) ([]entry, error) {
 	return batch, errors.New("the file was truncated")
 }
 
-func (r *Recorder) queues() [3]*queue { return [...]*queue{&r.decisions, &r.events, &r.exposures} }
+func (r *Recorder) queues() [kindCount]*queue {
+	return [...]*queue{&r.decisions, &r.events, &r.exposures, &r.merges}
+}
 
 // peekBatch returns the next entries to send, at most limit. They stay in the queue until dequeue removes them. peekBatch
 // drops and reports unreadable entries, so that they do not block the queue.

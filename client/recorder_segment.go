@@ -20,8 +20,11 @@ import (
 const (
 	kindEvent    = "event"
 	kindExposure = "exposure"
+	kindMerge    = "merge"
 	// A decision is an assignment that was made by local evaluation.
 	kindDecision = "decision"
+
+	kindCount = 4
 )
 
 const segmentSuffix = ".xpd-queue"
@@ -67,7 +70,7 @@ func (s *segment) lines(offset int64) iter.Seq2[line, error] {
 func parseLine(text []byte, end int64) line {
 	kind, value, _ := bytes.Cut(bytes.TrimSpace(text), []byte(" "))
 	l := line{entry: entry{value, end}}
-	for _, known := range [...]string{kindEvent, kindExposure, kindDecision} {
+	for _, known := range [...]string{kindEvent, kindExposure, kindMerge, kindDecision} {
 		if string(kind) == known && (text[len(text)-1] == '\n' || json.Valid(value)) {
 			l.kind = known
 		}

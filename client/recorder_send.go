@@ -69,21 +69,10 @@ func (r *Recorder) run(ctx context.Context) error {
 // ends.
 func (r *Recorder) drain(ctx context.Context) error {
 	for remaining := r.Waiting(); remaining > 0; {
-		// Alternate between events and exposures, so that neither queue blocks the other.
-		eventBatch := r.peekBatch(ctx, &r.events, recorderBatch)
-		events, eventsErr := r.sendEvents(ctx, eventBatch)
-		r.dequeue(&r.events, eventBatch[:events])
-		exposureBatch, exposures := r.peekBatch(ctx, &r.exposures, maxConcurrentExposures), 0
-		// Decisions are assignments made by local evaluation. An assignment must be stored before its exposure.
-		exposuresErr := Decisions{r}.send(ctx)
-		if exposuresErr == nil {
-			exposures, exposuresErr = r.sendExposures(ctx, exposureBatch)
-		}
-		r.dequeue(&r.exposures, exposureBatch[:exposures])
-		if remaining -= events + exposures; events+exposures == 0 && eventsErr == nil && exposuresErr == nil {
+		finished, err := r.sendBatches(ctx)
+		if remaining -= finished; finished == 0 && err == nil {
 			remaining = 0 // the remaining entries were decisions
 		}
-		err := errors.Join(eventsErr, exposuresErr)
 		r.mu.Lock()
 		r.lastFailure = err
 		r.mu.Unlock()
@@ -97,13 +86,32 @@ func (r *Recorder) drain(ctx context.Context) error {
 			if !r.deliveryFailing {
 				r.o.Logger.WarnContext(ctx, "xpd: event delivery failed; the events stay queued and will be retried", "waiting", r.Waiting(), "error", err)
 			}
-			if events+exposures == 0 {
+			if finished == 0 {
 				sleep(ctx, maxBackoff)
 			}
 		}
 		r.deliveryFailing = err != nil
 	}
 	return nil
+}
+
+// sendBatches sends one batch of each queue, so that no queue blocks the others. It returns the number of finished entries, apart from
+// decisions.
+func (r *Recorder) sendBatches(ctx context.Context) (finished int, _ error) {
+	send := func(q *queue, batch []entry, post func(context.Context, []entry) (int, error)) error {
+		n, err := post(ctx, batch)
+		r.dequeue(q, batch[:n])
+		finished += n
+		return err
+	}
+	eventsErr := send(&r.events, r.peekBatch(ctx, &r.events, recorderBatch), r.sendEvents)
+	// Decisions are assignments made by local evaluation. They are stored before the exposures and merges that were queued after them.
+	merges, exposures := r.peekBatch(ctx, &r.merges, maxConcurrentMerges), r.peekBatch(ctx, &r.exposures, maxConcurrentExposures)
+	if err := (Decisions{r}).send(ctx); err != nil {
+		return finished, errors.Join(eventsErr, err)
+	}
+	err := errors.Join(eventsErr, send(&r.merges, merges, r.sendMerges), send(&r.exposures, exposures, r.sendExposures))
+	return finished, err
 }
 
 // sendEvents sends a batch in order. It returns how many leading events are finished (stored or dropped), and the error
@@ -349,6 +357,8 @@ func (r *Recorder) reportLostSpan(ctx context.Context, kind string, s span, caus
 			_ = json.Unmarshal(e.text, &x) // the text was encoded from this type
 			r.reportLostExposures(ctx, x.Unit, x.Experiments, cause)
 		}
+	case kindMerge:
+		r.reportLostMerges(ctx, len(lost), cause)
 	default:
 		Decisions{r}.reportLost(ctx, len(lost), cause)
 	}

@@ -17,7 +17,7 @@ const (
 	// A segment that is already being sent is closed at this size, which limits the entries that are sent again after a crash.
 	activeSegmentBytes = 128 << 10
 	minSegments        = 8           // per full spool, so that sending frees disk space gradually
-	spareFiles         = 3           // one for each kind of entry
+	spareFiles         = kindCount   // one for each kind of entry
 	lineOverhead       = 10          // the bytes of a line apart from the JSON, at most
 	writeRetryDelay    = time.Second // after a failed write, entries go to memory for this long
 )

@@ -86,7 +86,7 @@ type Status struct {
 	// Answered counts the requests that were evaluated locally, and Asked the requests that were forwarded to a node.
 	Answered, Asked uint64
 
-	// Queue describes the assignments, exposures and events that are not stored yet, and counts the losses.
+	// Queue describes the assignments, exposures, events and merges that are not stored yet, and counts the losses.
 	Queue client.RecorderStats
 }
 
@@ -201,6 +201,14 @@ func (l *Client) AliasAt(ctx context.Context, from, to client.Unit, at time.Time
 	return err
 }
 
+// QueueAlias is like client.Recorder.QueueAlias.
+func (l *Client) QueueAlias(from, to client.Unit) error { return l.recorder.QueueAlias(from, to) }
+
+// QueueAliasAt is like client.Recorder.QueueAliasAt.
+func (l *Client) QueueAliasAt(from, to client.Unit, at time.Time) error {
+	return l.recorder.QueueAliasAt(from, to, at)
+}
+
 // Expose is like client.Recorder.Expose.
 func (l *Client) Expose(u client.Unit, treatments ...client.Treatment) error {
 	return l.recorder.Expose(u, treatments...)
@@ -214,11 +222,11 @@ func (l *Client) ExposeAt(u client.Unit, at time.Time, treatments ...client.Trea
 // Record is like client.Recorder.Record.
 func (l *Client) Record(e client.Event) error { return l.recorder.Record(e) }
 
-// Sync is like client.Recorder.Sync: it returns nil once all assignments, exposures and events so far are safe from a
+// Sync is like client.Recorder.Sync: it returns nil once all assignments, exposures, events and merges so far are safe from a
 // power failure. It needs Options.Folder, and does not wait for a node.
 func (l *Client) Sync(ctx context.Context) error { return l.recorder.Sync(ctx) }
 
-// Flush is like client.Recorder.Flush: it returns nil once the service has stored all assignments, exposures and events
+// Flush is like client.Recorder.Flush: it returns nil once the service has stored all assignments, exposures, events and merges
 // so far. Call Flush before the process may be frozen, such as at the end of a serverless invocation.
 func (l *Client) Flush(ctx context.Context) error {
 	if err := l.FlushAssignments(ctx); err != nil {

@@ -2,6 +2,8 @@ package httpapi
 
 import (
 	"context"
+	"net/http"
+	"strings"
 	"time"
 
 	"github.com/xpd-platform/xpd/experiment"
@@ -21,11 +23,22 @@ type timedAliaser interface {
 	AliasAt(ctx context.Context, from, to experiment.Unit, at time.Time) error
 }
 
+// queuingAliaser is an Aliaser that can store a merge durably, and deliver the merge later. A zero time means now.
+type queuingAliaser interface {
+	QueueAlias(ctx context.Context, from, to experiment.Unit, at time.Time) error
+}
+
+// respondAsync is the preference (RFC 7240) of a request that does not wait for its merge.
+const respondAsync = "respond-async"
+
 func listAliasRoutes(aliases Aliaser) []route.Route {
 	s := &aliasServer{aliases}
 	return withDeadline(defaultTimeout, []route.Route{{
 		Pattern: "POST /v1/aliases", ID: "alias", Summary: "Merge two IDs of one user at sign-in",
 		Access: route.Roles(access.RoleAssign), Handler: route.Decoding[wire.Alias](s.alias),
+		Params: []route.Param{route.Header[string]("Prefer",
+			"With `respond-async`, an edge adds the merge to its spool and responds with status 202. A node ignores the header.")},
+		Responses: map[int]route.Response{http.StatusAccepted: {Description: "An edge has queued the merge."}},
 	}})
 }
 
@@ -57,20 +70,41 @@ func (s *aliasServer) alias(r *route.Request) (wire.Alias, error) {
 	if err := experiment.CheckJoin(units[0], units[1]); err != nil {
 		return wire.Alias{}, err
 	}
-	if err := s.merge(r.Context(), units[0], units[1], req.At); err != nil {
+	var at time.Time
+	var err error
+	if req.At != nil {
+		at, err = experiment.ParseTime("merged_at", *req.At)
+	}
+	if err == nil {
+		err = s.merge(r, units[0], units[1], at)
+	}
+	if err != nil {
 		return wire.Alias{}, err
 	}
 	return wire.Alias{From: req.From.echo(), To: req.To.echo()}, nil
 }
 
-func (s *aliasServer) merge(ctx context.Context, from, to experiment.Unit, mergedAt *string) error {
-	timed, ok := s.aliases.(timedAliaser)
-	if !ok || mergedAt == nil {
-		return s.aliases.Alias(ctx, from, to)
+// merge stores or queues a merge. at is zero if the request has no time.
+func (s *aliasServer) merge(r *route.Request, from, to experiment.Unit, at time.Time) error {
+	if queue, ok := s.aliases.(queuingAliaser); ok && prefersAsync(r.Header) {
+		if err := queue.QueueAlias(r.Context(), from, to, at); err != nil {
+			return err
+		}
+		r.Status = http.StatusAccepted
+		r.ResponseHeader.Set("Preference-Applied", respondAsync)
+		return nil
 	}
-	at, err := experiment.ParseTime("merged_at", *mergedAt)
-	if err != nil {
-		return err
+	if timed, ok := s.aliases.(timedAliaser); ok && !at.IsZero() {
+		return timed.AliasAt(r.Context(), from, to, at)
 	}
-	return timed.AliasAt(ctx, from, to, at)
+	return s.aliases.Alias(r.Context(), from, to)
+}
+
+func prefersAsync(h http.Header) bool {
+	for preference := range strings.SplitSeq(strings.Join(h.Values("Prefer"), ","), ",") {
+		if name, _, _ := strings.Cut(preference, ";"); strings.EqualFold(strings.TrimSpace(name), respondAsync) {
+			return true
+		}
+	}
+	return false
 }

@@ -44,15 +44,18 @@ func (e *edge) registerMetrics() {
 	gauge(entries, entriesHelp, prometheus.Labels{"kind": "assignment"}, func(s local.Status) float64 { return float64(s.Queue.Assignments) })
 	gauge(entries, entriesHelp, prometheus.Labels{"kind": "exposure"}, func(s local.Status) float64 { return float64(s.Queue.Exposures) })
 	gauge(entries, entriesHelp, prometheus.Labels{"kind": "event"}, func(s local.Status) float64 { return float64(s.Queue.Events) })
+	gauge(entries, entriesHelp, prometheus.Labels{"kind": "merge"}, func(s local.Status) float64 { return float64(s.Queue.Merges) })
 	gauge("xpd_edge_spool_bytes", "Size of the spool on disk.", nil, func(s local.Status) float64 { return float64(s.Queue.SpoolBytes) })
-	gauge("xpd_edge_spool_limit_bytes", "Size of the spool at which the edge refuses events and exposures.", nil,
+	gauge("xpd_edge_spool_limit_bytes", "Size of the spool at which the edge refuses events, exposures and queued merges.", nil,
 		func(local.Status) float64 { return float64(e.MaxSpoolBytes) })
 	gauge("xpd_edge_spool_failing", "1 if the latest write to the spool has failed, otherwise 0.", nil,
 		func(s local.Status) float64 { return boolToFloat(s.Queue.SpoolFailing) })
-	counter("xpd_edge_spool_refused_total", "Events and exposures that the edge refused because the spool was full.", nil,
+	counter("xpd_edge_spool_refused_total", "Events, exposures and merges that the edge refused because the spool was full.", nil,
 		func(s local.Status) uint64 { return s.Queue.Refused })
 	counter("xpd_edge_spool_dropped_total", "Spooled entries that were never stored, such as exposures of units without an assignment.", nil,
 		func(s local.Status) uint64 { return s.Queue.Lost })
+	counter("xpd_edge_merge_conflicts_total", "Spooled merges whose IDs stayed separate, as on a shared device.", nil,
+		func(s local.Status) uint64 { return s.Queue.MergeConflicts })
 }
 
 // sdkStatus returns the state of local evaluation. An edge without definitions counts as offline.
@@ -83,6 +86,7 @@ type statusJSON struct {
 	Assignments        int       `json:"spooled_assignments"`
 	Exposures          int       `json:"spooled_exposures"`
 	Events             int       `json:"spooled_events"`
+	Merges             int       `json:"spooled_merges"`
 }
 
 // serveStatus reports the edge's state to people and scripts, for example to wait for an empty spool before a host is removed.
@@ -95,6 +99,6 @@ func (e *edge) serveStatus(w http.ResponseWriter, _ *http.Request) {
 	_ = problem.WriteJSON(w, http.StatusOK, statusJSON{ // The fields can always be encoded.
 		Online: !s.Alone, Leased: s.Leased, DefinitionsVersion: s.Version, DefinitionsAge: s.Age.Seconds(),
 		AllLayersLocal: s.Leased && len(s.Asking) == 0, StoredUntil: s.Stored.UTC(), EvaluatedByEdge: s.Answered, EvaluatedByNode: s.Asked,
-		Assignments: s.Queue.Assignments, Exposures: s.Queue.Exposures, Events: s.Queue.Events,
+		Assignments: s.Queue.Assignments, Exposures: s.Queue.Exposures, Events: s.Queue.Events, Merges: s.Queue.Merges,
 	})
 }

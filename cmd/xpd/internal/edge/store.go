@@ -177,6 +177,14 @@ func (s store) AliasAt(ctx context.Context, from, to experiment.Unit, at time.Ti
 	return fromNodeError(s.sdk.AliasAt(ctx, client.Unit(from), client.Unit(to), at))
 }
 
+// QueueAlias adds a merge to the spool, for a request that does not wait for the merge.
+func (s store) QueueAlias(ctx context.Context, from, to experiment.Unit, at time.Time) error {
+	if err := s.sdk.QueueAliasAt(client.Unit(from), client.Unit(to), at); err != nil {
+		return fromSpoolError(err)
+	}
+	return fromSpoolError(s.sdk.Sync(ctx))
+}
+
 // unavailableError is a temporary failure, which the API reports with status 503.
 type unavailableError struct{ detail string }
 
@@ -212,7 +220,7 @@ func isTokenRefusal(p *client.Problem) bool {
 	return p.Type == client.ProblemUnauthorized || p.Type == client.ProblemForbidden || p.Type == client.ProblemTooManyFailures
 }
 
-// fromSpoolError converts a failure to spool events or exposures into the edge's response.
+// fromSpoolError converts a failure to spool events, exposures or a merge into the edge's response.
 func fromSpoolError(err error) error {
 	switch {
 	case err == nil:
