@@ -15,8 +15,6 @@ type action struct {
 	id     string // the ID under which the person acted
 	at     time.Time
 
-	followsMerge bool // the ID of an exposure got its treatment only through a merge
-
 	eventID    int
 	occurredAt time.Time
 	fields     string // the remaining fields of an event
@@ -96,7 +94,6 @@ func (h *history) visit(a action) {
 		l.assignedIDs = append(l.assignedIDs, a.id)
 	}
 	if h.IntN(5) > 0 {
-		a.followsMerge = !slices.Contains(l.assignedIDs, a.id)
 		h.add(exposed, a)
 	}
 }
@@ -132,9 +129,8 @@ type delivery struct {
 }
 
 // disorder delays and duplicates the actions, and returns the deliveries in the order of arrival. An erasure takes effect when it
-// arrives, so the other deliveries move around it. A user can see the treatment of a merged ID only after a node has the merge.
+// arrives, so the other deliveries move around it.
 func disorder(r *rand.Rand, actions []action) (deliveries []delivery) {
-	mergedAt := map[int]time.Time{}
 	for _, a := range actions {
 		skew := pick(r, 0, 0, time.Hour, -8*time.Minute)
 		for range pick(r, 1, 1, 1, 2) {
@@ -142,11 +138,8 @@ func disorder(r *rand.Rand, actions []action) (deliveries []delivery) {
 			if a.kind != erased {
 				d.arrivesAt = a.at.Add(pick(r, 0, 0, 5*time.Millisecond, 3*time.Second, 3*time.Minute, 20*time.Minute, 3*time.Hour))
 			}
-			if a.kind == merged {
-				mergedAt[a.person] = d.arrivesAt
-			}
-			if a.followsMerge && d.arrivesAt.Before(mergedAt[a.person]) {
-				d.arrivesAt = mergedAt[a.person]
+			if a.kind == merged { // A late merge can cause an erasure, whose time must differ from the times of all actions.
+				d.arrivesAt = d.arrivesAt.Add(time.Duration(1+len(deliveries)) * time.Microsecond)
 			}
 			if skew == 0 { // The correction of a wrong clock is only as exact as the latency.
 				d.latency = min(d.arrivesAt.Sub(a.at), pick(r, time.Millisecond, time.Second))
@@ -159,10 +152,14 @@ func disorder(r *rand.Rand, actions []action) (deliveries []delivery) {
 }
 
 // restoreOrder returns one immediate delivery for each action. It omits the actions that an erasure of their ID has overtaken,
-// because xpd must discard them.
+// because xpd must discard them. A merge that the account's erasure has overtaken becomes an erasure of the anonymous ID.
 func restoreOrder(deliveries []delivery) (ordered []delivery) {
 	erasedAt, isMerged := map[string]time.Time{}, map[int]bool{}
 	for _, d := range deliveries {
+		if anonymous, account := idsOf(d.person)[0], idsOf(d.person)[1]; d.kind == merged && !isMerged[d.person] &&
+			d.at.Before(erasedAt[account]) && !d.at.Before(erasedAt[anonymous]) {
+			d.action = action{kind: erased, person: d.person, id: anonymous, at: d.arrivesAt}
+		}
 		ids := []string{d.id}
 		if d.kind == merged || d.kind == erased && isMerged[d.person] {
 			ids = idsOf(d.person)

@@ -33,7 +33,8 @@ func (s *Store) Alias(ctx context.Context, from, to experiment.Unit) error {
 	return s.AliasAt(ctx, from, to, s.now())
 }
 
-// AliasAt is Alias for a sign-in at the given time. It does nothing if either ID was erased after that time.
+// AliasAt is Alias for a sign-in at the given time. It does not merge the IDs if either ID was erased after that time.
+// If that ID is to, AliasAt erases from too, as the erasure would have done after the merge.
 func (s *Store) AliasAt(ctx context.Context, from, to experiment.Unit, at time.Time) error {
 	if from.Type != to.Type {
 		return &experiment.InvalidError{Field: "to.type", Reason: fmt.Sprintf("must be %q, because only IDs of the same unit type can be merged", from.Type)}
@@ -42,13 +43,24 @@ func (s *Store) AliasAt(ctx context.Context, from, to experiment.Unit, at time.T
 	if err != nil {
 		return err
 	}
+	q := aliasRequest{from, to, at}
 	var rejection error
 	if snap.Aliased() {
-		rejection, err = s.aliases.submit(ctx, aliasRequest{from, to, at}, 1)
+		rejection, err = s.aliases.submit(ctx, q, 1)
 	} else {
-		rejection, err = s.storeFirstAlias(ctx, aliasRequest{from, to, at})
+		rejection, err = s.storeFirstAlias(ctx, q)
 	}
-	if err = errors.Join(rejection, err); err != nil {
+	switch {
+	case err != nil:
+	case rejection == nil:
+		err = s.applyWaitingExposures(ctx, from)
+	case errors.Is(rejection, errAccountErased):
+		err = s.completeErasure(ctx, q)
+	default:
+		s.metrics.mergeConflicts.Inc()
+		err = rejection
+	}
+	if err != nil {
 		return fmt.Errorf("merge IDs: %w", err)
 	}
 	return nil
@@ -146,10 +158,13 @@ func (j *aliasBatch) run(ctx context.Context, tx pgx.Tx) error {
 	}
 	var canonicalIDs [][16]byte // the previous canonical IDs, which other transactions may be enrolling
 	for i, q := range j.requests {
+		from, to := q.from.Key(), q.to.Key()
 		if j.precedesErasure(i) {
+			if _, isMerged := j.after[from]; !isMerged && !slices.Contains(j.erased, 2*i) {
+				j.rejections[i] = errAccountErased
+			}
 			continue
 		}
-		from, to := q.from.Key(), q.to.Key()
 		old := j.after.Of(to)
 		merged, err := j.after.Join(from, to)
 		if j.rejections[i] = err; merged {

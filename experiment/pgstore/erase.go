@@ -19,19 +19,24 @@ import (
 //
 // ForgetUnit records the time of the erasure, even for an unknown ID, so that earlier data is discarded if it arrives later.
 func (s *Store) ForgetUnit(ctx context.Context, u experiment.Unit) (experiment.Forgotten, error) {
+	return s.eraseIDs(ctx, idsOfSQL, [16]byte(u.Key()))
+}
+
+// eraseIDs erases the IDs of one user, whose keys the query returns under the exclusive definitions lock.
+func (s *Store) eraseIDs(ctx context.Context, query string, args ...any) (experiment.Forgotten, error) {
 	var added erasure.Ledger
 	var out experiment.Forgotten
 	err := s.change(ctx, func(ctx context.Context, tx pgx.Tx) (done bool, err error) {
 		if _, err := tx.Exec(ctx, tables.ByKeySQL); err != nil {
 			return false, err
 		}
-		rows, err := tx.Query(ctx, idsOfSQL, [16]byte(u.Key()))
+		rows, err := tx.Query(ctx, query, args...)
 		if err != nil {
 			return false, err
 		}
 		ids, err := pgx.CollectRows(rows, pgx.RowTo[[16]byte])
-		if err != nil {
-			return false, err
+		if err != nil || len(ids) == 0 {
+			return err == nil, err
 		}
 		var found experiment.Forgotten
 		found, added, err = erase.Identity(ctx, tx, ids, s.timestamp)

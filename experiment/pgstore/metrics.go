@@ -24,6 +24,8 @@ type metrics struct {
 	experiments   *experimentCounters
 	cacheHits     prometheus.Counter
 	cacheMisses   prometheus.Counter
+
+	mergeConflicts prometheus.Counter
 }
 
 // groupMetrics are the metrics of one group commit.
@@ -73,6 +75,9 @@ func newMetrics(s *Store, reg prometheus.Registerer) *metrics {
 		}),
 		cacheMisses: f.NewCounter(prometheus.CounterOpts{
 			Name: "xpd_unit_cache_misses_total", Help: "Number of unit lookups that had to read from the database.",
+		}),
+		mergeConflicts: f.NewCounter(prometheus.CounterOpts{
+			Name: "xpd_merge_conflicts_total", Help: "Number of merges whose IDs stayed separate, as on a shared device.",
 		}),
 	}
 }

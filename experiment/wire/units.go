@@ -24,7 +24,7 @@ type Unit struct {
 type Alias struct {
 	From Unit `json:"from"` // The anonymous ID.
 	To   Unit `json:"to"`   // The ID after sign-in.
-	// The time of the sign-in. The default is now. The request has no effect if either ID was erased after this time.
+	// The time of the sign-in. The default is now. If either ID was erased after this time, the IDs are not merged.
 	At time.Time `json:"merged_at,omitzero"`
 }
 
