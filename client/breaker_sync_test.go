@@ -73,6 +73,45 @@ func testGiveUp(t *testing.T, nodes http.RoundTripper, back time.Time) {
 	}
 }
 
+// One failure at the only address, which may be a load balancer, is repeated at once. An outage gets only a few more requests.
+func TestGiveUp_repeatsAtTheOnlyAddress(t *testing.T) {
+	t.Parallel()
+	for name, tt := range map[string]struct {
+		status, failures, wantRequests int
+		wantErr                        error
+	}{
+		"one failure": {503, 1, 2, nil},
+		"outage":      {503, 100, 3, client.ErrUnavailable},
+		"rate limit":  {429, 100, 1, client.ErrUnavailable},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			synctest.Test(t, func(t *testing.T) {
+				balancer := &flakyBalancer{status: tt.status, failures: tt.failures}
+				c, err := client.NewWith([]string{"http://a"}, client.Options{HTTP: &http.Client{Transport: balancer}, GiveUp: 200 * time.Millisecond})
+				if err != nil {
+					t.Fatal(err)
+				}
+				if err := treatmentsCall(c)(t.Context()); !errors.Is(err, tt.wantErr) || balancer.requests != tt.wantRequests {
+					t.Errorf("error = %v after %d requests, want %v after %d", err, balancer.requests, tt.wantErr, tt.wantRequests)
+				}
+			})
+		})
+	}
+}
+
+// flakyBalancer refuses its first requests with Retry-After.
+type flakyBalancer struct{ status, failures, requests int }
+
+func (b *flakyBalancer) RoundTrip(r *http.Request) (*http.Response, error) {
+	if b.requests++; b.requests > b.failures {
+		return newResponse(r, http.StatusOK, `{"treatments":[]}`), nil
+	}
+	refusal := newResponse(r, b.status, "")
+	refusal.Header.Set("Retry-After", "1")
+	return refusal, nil
+}
+
 // A single timeout does not open the circuit breaker while other calls succeed.
 func TestGiveUp_isForAllNodes(t *testing.T) {
 	t.Parallel()

@@ -24,6 +24,7 @@ const (
 	hedgePerKiB       = time.Millisecond       // extra hedge delay per KiB of the request body, because large requests take longer
 
 	virtualNodes      = 3           // concurrent attempts of a hedgeable call if there is only one URL
+	maxRepeats        = 2           // how often the only URL gets a failed hedgeable call again without a backoff
 	closeIdleInterval = time.Second // minimum time between closing idle connections
 
 	attemptTimeout     = 20 * time.Second // per attempt; above the service's --timeout of 15 s
@@ -40,7 +41,8 @@ const (
 // checks detect whether the node is still alive.
 //
 // A single URL may belong to a load balancer, where another connection can reach another node. Such a URL therefore
-// counts as several virtual nodes. Node n uses URL number n modulo the number of URLs.
+// counts as several virtual nodes. Node n uses URL number n modulo the number of URLs. For the same reason, that URL gets
+// a failed call again at once, whatever Retry-After says.
 type retrier struct {
 	c          *Client
 	q          call
@@ -53,6 +55,7 @@ type retrier struct {
 	results chan attemptResult
 	next    *time.Timer // fires when the next node should be tried
 	tries   int         // the number of attempts started so far
+	repeats int         // the number of attempts that followed a failure at the only URL without a backoff
 
 	delay               time.Duration // delay after a round in which every node failed
 	retryAfter          time.Duration // the longest Retry-After of this round
@@ -228,16 +231,31 @@ func isBodyError(status int) bool {
 	return status == http.StatusBadRequest || status == http.StatusRequestEntityTooLarge || status == http.StatusUnprocessableEntity
 }
 
-// retry continues after a failed attempt. It tries the round's next node immediately, or schedules a new round after a
-// backoff.
+// retry continues after a failed attempt. It tries the round's next node or the only URL immediately, or schedules a new
+// round after a backoff.
 func (f *retrier) retry(ctx context.Context) {
 	if len(f.round) > 0 {
+		f.startAttempt(ctx)
+		return
+	}
+	if f.canRepeat() {
+		f.repeats++
+		f.retryAfter = 0
+		f.c.closeIdleConns()
 		f.startAttempt(ctx)
 		return
 	}
 	f.delay = backoff.Next(f.delay, minBackoff, maxBackoff)
 	f.next.Reset(jitter(min(maxBackoff, max(f.retryAfter, f.delay))))
 	f.retryAfter = 0
+}
+
+// canRepeat reports whether the latest failure may be due to only one of the servers behind a load balancer.
+func (f *retrier) canRepeat() bool {
+	if p, refused := errors.AsType[*Problem](f.lastErr); refused && (p.Status < http.StatusInternalServerError || p.Type == ProblemComputing) {
+		return false
+	}
+	return len(f.c.urls) == 1 && f.q.hedgeable && !f.q.background && f.repeats < maxRepeats
 }
 
 // markSlow deprioritizes the nodes whose attempts have been pending for at least the hedge delay.

@@ -34,6 +34,11 @@ class Address {
     this.target = protocol === "unix:" ? { socketPath: decodeURIComponent(pathname) } : { host, port, autoSelectFamily: true };
   }
 
+  /** Makes the next request open a new connection. */
+  closeIdle() {
+    for (const socket of Object.values(this.agent.freeSockets).flat()) if (socket) socket.destroy();
+  }
+
   /**
    * Starts a request and calls `done` once, unless the request is cancelled.
    * @param {string} path

@@ -12,6 +12,7 @@ const MIN_BACKOFF = 20;
 const MAX_BACKOFF = 1e3; // also the wait after a response with Retry-After
 const MIN_TICK = 5;
 const TICKS_PER_TIMEOUT = 20;
+const REPEATS = 2; // how often the only address gets a failed request again without a backoff
 const MAX_TIMER = 2 ** 31 - 1; // setTimeout reads a longer delay as 1 ms
 
 const RESULT_FIELDS = { "/v1/treatments": "treatments", "/v1/exposures": "exposures", "/v1/events": "results", "/v1/aliases": "to" };
@@ -34,6 +35,9 @@ const RESULT_FIELDS = { "/v1/treatments": "treatments", "/v1/exposures": "exposu
  *
  * A hung node looks like a node that is waiting for a new primary. A slow attempt is therefore not cancelled: the request also goes to
  * the next address, and the first response wins.
+ *
+ * A single address may belong to a load balancer, where a new connection can reach another edge. That address therefore gets a failed
+ * request again at once, whatever Retry-After says.
  */
 class Call {
   /**
@@ -53,6 +57,7 @@ class Call {
     this.done = done;
     this.hedgeDelay = Math.min(request.background ? LATER_HEDGE_DELAY : HEDGE_DELAY, request.timeout / 3);
     this.backoff = MIN_BACKOFF;
+    this.repeats = addresses.length === 1 && !request.background ? REPEATS : 0; // The queues retry background requests.
     /** @type {Address[]} The addresses that this round has not tried yet. */
     this.untried = [];
     /** @type {Map<Address, { started: number, cancel: () => void }>} */
@@ -125,7 +130,8 @@ class Call {
     if (status === 413 || (type && status >= 400 && status < 500 && ![408, 429].includes(status))) {
       return this.finish(new RejectedError(message, status, type));
     }
-    if (hasRetryAfter) this.backoff = MAX_BACKOFF;
+    if (status < 500) this.repeats = 0;
+    if (hasRetryAfter && this.repeats === 0) this.backoff = MAX_BACKOFF;
     this.recordFailure(address, message);
   }
 
@@ -136,6 +142,11 @@ class Call {
   recordFailure(address, cause) {
     this.failures.set(address, cause);
     address.avoidUntil = performance.now() + AVOID_TIME;
+    if (this.repeats > 0) {
+      this.repeats--;
+      this.untried.push(address);
+      address.closeIdle();
+    }
     if (this.untried.length > 0) return this.startAttempt();
     if (!this.request.retry && this.attempts.size === 0) return this.giveUp();
     this.scheduleAttempt(addJitter(this.backoff));

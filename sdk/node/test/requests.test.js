@@ -92,6 +92,23 @@ test("a slow attempt can still win", async (f) => {
   assert.equal(slow.requests.length, 1);
 });
 
+test("the only address gets a failed request again on a new connection", async (f) => {
+  for (const failure of ["HTTP/1.1 503 X\r\nRetry-After: 1\r\nContent-Length: 0\r\n\r\n", problem(503, "unavailable")]) {
+    const server = await f.serve();
+    server.script = () => (server.connections === 1 ? failure : undefined);
+    assert.equal((await f.connect([server], { timeout: 850 }).treatment("ann", "button")).key, "green");
+  }
+});
+
+test("the repeats at the only address are limited", async (f) => {
+  for (const [status, want] of [[503, 3], [429, 1]]) {
+    const server = await f.serve(() => problem(status, "busy"));
+    const request = { path: "/v1/treatments", buildBody: () => "{}", ...LONG_TIMEOUT, retry: false };
+    await assert.rejects(Object(f.connect([server]))._session.post(request), UnavailableError);
+    assert.equal(server.requests.length, want);
+  }
+});
+
 test("a rejection is not retried", async (f) => {
   const server = await f.serve(() => problem(401, "unauthorized"));
   const { error } = await f.connect([server]).treatment("ann", "button");

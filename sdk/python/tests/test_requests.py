@@ -153,6 +153,22 @@ class FailoverTest(TestCase):
         self.assertEqual(self.connect(slow.url, self.serve(release_first).url).treatment("ann", "button").key, "green")
         self.assertEqual(len(slow.requests), 1)
 
+    @mock.patch("xpd._transport.MAX_BACKOFF", LONG_TIMEOUT)
+    def test_only_address_gets_a_failed_request_again_on_a_new_connection(self) -> None:
+        server = self.serve()
+        busy = [b"HTTP/1.1 503 X\r\nRetry-After: 1\r\nContent-Length: 0\r\n\r\n"]
+        for failure in (busy, problem(503, "unavailable")):
+            before = server.connections
+            server.script = lambda path, body: failure if server.connections == before + 1 else None
+            self.assertEqual(self.connect(server.url, timeout=5).treatment("ann", "button").key, "green")
+
+    def test_repeats_at_the_only_address_are_limited(self) -> None:
+        for status, want in ((503, 3), (429, 1)):
+            server = self.serve(lambda path, body: problem(status, "busy"))
+            request = Request("/v1/treatments", lambda: b"{}", LONG_TIMEOUT, retry=False)
+            self.assertRaises(xpd.UnavailableError, run, self.connect(server.url)._get_session().post(request))
+            self.assertEqual(len(server.requests), want)
+
     def test_rejection_is_not_retried(self) -> None:
         server = self.serve(lambda path, body: problem(401, "unauthorized"))
         error = self.connect(server.url).treatment("ann", "button").error

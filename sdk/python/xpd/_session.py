@@ -26,6 +26,8 @@ from ._units import Unit
 
 FLUSH_TIMEOUT = 5.0  # seconds
 
+_BackgroundRequest = partial(Request, hedge_delay=LATER_HEDGE_DELAY, repeats=0, retry=False)  # The queue retries the request.
+
 
 @dataclass
 class Settings:
@@ -152,7 +154,7 @@ class Session:
     def _send_merge(self, batch: list[bytes], timeout: float) -> list[Optional[str]]:
         def post(body: bytes) -> list[Optional[str]]:
             try:
-                run(self.post(Request("/v1/aliases", lambda: body, timeout, LATER_HEDGE_DELAY, retry=False, respond_async=True)))
+                run(self.post(_BackgroundRequest("/v1/aliases", lambda: body, timeout, respond_async=True)))
             except RejectedError as error:
                 if error.status != 409:
                     raise
@@ -172,7 +174,7 @@ class Session:
             return b'%s,"sent_at":"%s"}' % (body[:-1], format_now().encode())
 
         def post(delay: str) -> JSON:
-            return run(self.post(Request(path, build_body, timeout, LATER_HEDGE_DELAY, retry=False, delay=delay)))
+            return run(self.post(_BackgroundRequest(path, build_body, timeout, delay=delay)))
 
         began = time.monotonic()
         try:

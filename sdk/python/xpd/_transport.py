@@ -22,6 +22,7 @@ MIN_BACKOFF = 0.02
 MAX_BACKOFF = 1.0  # also the wait after a response with Retry-After
 MIN_TICK = 0.005
 TICKS_PER_TIMEOUT = 20
+REPEATS = 2  # how often the only address gets a failed request again without a backoff
 
 RESULT_FIELDS = {"/v1/treatments": "treatments", "/v1/exposures": "exposures", "/v1/events": "results", "/v1/aliases": "to"}
 
@@ -32,6 +33,7 @@ class Request:
     build_body: Callable[[], bytes]  # called for each attempt, so that sent_at is current
     timeout: float
     hedge_delay: float = HEDGE_DELAY
+    repeats: int = REPEATS
     retry: bool = True  # if False, the request fails as soon as every address has failed
     delay: str = ""  # the header Xpd-Delay
     respond_async: bool = False  # lets an edge spool the request; any 2xx status is then a success
@@ -67,6 +69,9 @@ class Call:
 
     A hung node looks like a node that is waiting for a new primary. A slow attempt is therefore not cancelled: the request also goes to
     the next address, and the first response wins.
+
+    A single address may belong to a load balancer, where a new connection can reach another edge. That address therefore gets a failed
+    request again at once, whatever Retry-After says.
     """
 
     def __init__(self, pools: Sequence[Pool], token: str, request: Request) -> None:
@@ -82,6 +87,7 @@ class Call:
         self._attempts: dict[Pool, _Attempt] = {}
         self._failures: dict[Pool, str] = {}
         self._backoff = MIN_BACKOFF
+        self._repeats = request.repeats if len(pools) == 1 else 0
 
     def send(self) -> Operation[JSON]:
         """Return the response, or raise RejectedError or UnavailableError."""
@@ -152,7 +158,9 @@ class Call:
             pool.avoid_until = time.monotonic() + AVOID_TIME
         if status == 413 or from_xpd and 400 <= status < 500 and status not in (408, 429):
             raise RejectedError(message, status, body["type"] if from_xpd else "")
-        if response.has_retry_after:
+        if status < 500:
+            self._repeats = 0
+        if response.has_retry_after and not self._repeats:
             self._backoff = MAX_BACKOFF
         self._record_failure(pool, message)
         return None
@@ -161,6 +169,10 @@ class Call:
         self._failures[pool] = cause
         pool.avoid_until = time.monotonic() + AVOID_TIME
         self._next_start = self._stopwatch.read()
+        if self._repeats:
+            self._repeats -= 1
+            self._untried.append(pool)
+            pool.close_idle()
         if not self._untried:
             self._next_start += add_jitter(self._backoff)
             self._backoff = min(2 * self._backoff, MAX_BACKOFF)
