@@ -176,9 +176,9 @@ missing_packages() {
   if is_for test endpoints cluster; then
     is_installed python3-django || echo python3-django
     is_installed python3-psycopg2 || echo python3-psycopg2
+    [[ -x /usr/sbin/haproxy ]] || echo haproxy
   fi
   if is_for endpoints cluster; then
-    [[ -x /usr/sbin/haproxy ]] || echo haproxy
     is_installed python3-psycopg || echo python3-psycopg
     [[ -f /usr/share/java/postgresql.jar ]] || echo libpostgresql-jdbc-java
     is_for cluster || command -v javac >/dev/null || echo default-jdk-headless

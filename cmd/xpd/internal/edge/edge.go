@@ -6,8 +6,8 @@
 package edge
 
 import (
+	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
 	"net"
@@ -30,6 +30,9 @@ const (
 	checkTimeout = 5 * time.Second // of the connection check at startup
 	// cachedExposures is below the SDK's default, to save memory. A repeated exposure that has left the cache only costs a request.
 	cachedExposures = 8000
+	// defaultListenDelay is longer than an edge waits for a node before it starts with its cached definitions.
+	defaultListenDelay = 5 * time.Second
+	defaultRetireTime  = time.Second
 )
 
 // Options configures an edge. The fields match the flags of xpd edge, which have the defaults.
@@ -50,9 +53,13 @@ type Options struct {
 	Drain         time.Duration
 	CacheUnits    int
 
+	// MaxListenDelay limits how long a starting edge refuses connections, and MaxRetireTime how long a stopping edge waits for requests
+	// on idle connections. Neither has a flag. Zero means the default.
+	MaxListenDelay, MaxRetireTime time.Duration
+
 	Logger   *slog.Logger
 	Registry *prometheus.Registry
-	// Listening, if set, is called with the bound addresses of Listen and HealthListen.
+	// Listening, if set, is called with the bound addresses of Listen and HealthListen, once all of them are open.
 	Listening func([]net.Addr)
 }
 
@@ -69,6 +76,8 @@ type edge struct {
 	forwarded         *prometheus.CounterVec
 	incomplete        prometheus.Counter
 	service           atomic.Pointer[service] // nil until the definitions are loaded
+	isListening       atomic.Bool             // whether the addresses of --listen are open
+	isStopping        atomic.Bool
 }
 
 // Run serves until ctx ends. It then sends the spool to the cluster and releases the lease, for at most Options.Drain.
@@ -77,23 +86,23 @@ func Run(ctx context.Context, o Options) error {
 	if err != nil {
 		return err
 	}
-	listeners, err := e.openListeners(ctx)
-	if err != nil {
-		for _, l := range listeners {
-			err = errors.Join(err, l.Close())
-		}
+	if err := e.checkAddresses(ctx); err != nil {
 		return err
 	}
 	g, running := errgroup.WithContext(ctx)
-	var addresses []net.Addr
-	for _, l := range listeners {
-		addresses = append(addresses, l.Addr())
-		o.Logger.InfoContext(ctx, "listening", "address", l.Addr().String())
-		g.Go(func() error { return l.serve(running, o.Drain, o.Logger) })
+	context.AfterFunc(running, func() { e.isStopping.Store(true) })
+	var health []net.Addr
+	if o.HealthListen != "" {
+		ln, err := listen(ctx, o.HealthListen)
+		if err != nil {
+			return fmt.Errorf("--health-listen %s: %w", o.HealthListen, err)
+		}
+		health = append(health, ln.Addr())
+		o.Logger.InfoContext(ctx, "listening for health checks", "address", ln.Addr().String())
+		g.Go(func() error { return e.serve(running, listener{Listener: ln, handler: e.monitoringHandler()}) })
 	}
-	if o.Listening != nil {
-		o.Listening(addresses)
-	}
+	ready := make(chan struct{})
+	g.Go(func() error { return e.listenWhenReady(running, g, ready, health) })
 	if e.tokens != nil {
 		g.Go(func() error { return e.tokens.Run(running) })
 	}
@@ -104,10 +113,41 @@ func Run(ctx context.Context, o Options) error {
 		g.Go(func() error { return reloadPeriodically(running, o.Logger, "--token-file", e.reloadToken) })
 	}
 	g.Go(func() error { return e.checkConnection(running) })
-	g.Go(func() error { return e.startService(running) })
+	g.Go(func() error { return e.startService(running, ready) })
 	err = g.Wait()
 	e.stopService(ctx)
 	return err
+}
+
+// listenWhenReady opens the addresses of --listen, and serves them in g. Until the edge is ready, the addresses stay closed, because
+// load balancers and SDKs send a refused connection elsewhere. An edge that cannot get ready opens them after MaxListenDelay, so that
+// liveness probes succeed and callers learn the cause.
+func (e *edge) listenWhenReady(ctx context.Context, g *errgroup.Group, ready <-chan struct{}, health []net.Addr) error {
+	select {
+	case <-ready:
+	case <-time.After(cmp.Or(e.MaxListenDelay, defaultListenDelay)):
+	case <-ctx.Done():
+		return nil
+	}
+	listeners, err := e.openListeners(context.WithoutCancel(ctx))
+	if err != nil {
+		return err
+	}
+	e.isListening.Store(true)
+	var addresses []net.Addr
+	for _, l := range listeners {
+		addresses = append(addresses, l.Addr())
+		e.Logger.InfoContext(ctx, "listening", "address", l.Addr().String())
+		if l.isPublic && l.tls == nil {
+			e.Logger.WarnContext(ctx, "callers send their tokens unencrypted; set --tls-cert and --tls-key unless a proxy encrypts the traffic",
+				"address", l.Addr().String())
+		}
+		g.Go(func() error { return e.serve(ctx, l) })
+	}
+	if e.Listening != nil {
+		e.Listening(append(addresses, health...))
+	}
+	return nil
 }
 
 func newEdge(o Options) (_ *edge, err error) {
@@ -166,8 +206,8 @@ func (e *edge) checkConnection(ctx context.Context) error {
 	return nil
 }
 
-// startService waits for the definitions, and then makes the API available.
-func (e *edge) startService(ctx context.Context) error {
+// startService waits for the definitions, makes the API available, and then closes ready.
+func (e *edge) startService(ctx context.Context, ready chan<- struct{}) error {
 	sdk, err := local.NewWith(ctx, e.cluster, local.Options{
 		Name: e.Name, Lease: e.Lease, Folder: e.Dir, Units: e.CacheUnits, Timeout: e.Timeout, MergeDelay: e.MergeDelay, Logger: e.Logger,
 		Recorder: client.RecorderOptions{MaxSpoolBytes: e.MaxSpoolBytes},
@@ -180,6 +220,7 @@ func (e *edge) startService(ctx context.Context) error {
 	}
 	e.service.Store(e.newService(sdk)) //nolint:contextcheck // The handlers take their contexts from the requests.
 	e.Logger.InfoContext(ctx, "ready", "definitions_version", sdk.Status().Version)
+	close(ready)
 	return nil
 }
 

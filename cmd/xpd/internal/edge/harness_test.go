@@ -149,7 +149,7 @@ func (c *cluster) edgeOptions() edge.Options {
 	return edge.Options{
 		Cluster: testkit.Must(flags.Open("XPD_TEST_NO_TOKEN", io.Discard))(c.tb), Listen: []string{"127.0.0.1:0"}, Dir: c.tb.TempDir(),
 		Lease: time.Minute, Timeout: testTimeout, Drain: time.Second, CacheUnits: 1000, MaxSpoolBytes: 1 << 30,
-		Logger: slog.New(slog.DiscardHandler), Registry: prometheus.NewRegistry(),
+		MaxListenDelay: time.Nanosecond, Logger: slog.New(slog.DiscardHandler), Registry: prometheus.NewRegistry(),
 	}
 }
 

@@ -69,20 +69,20 @@ const notLoaded = "the edge has not loaded the experiment definitions yet: retry
 
 // serveHealth serves the health checks, which need no token.
 func (e *edge) serveHealth(w http.ResponseWriter, r *http.Request) {
-	switch s := e.service.Load(); strings.TrimSuffix(r.URL.Path, "/") {
+	switch cause := e.explainNotReady(); strings.TrimSuffix(r.URL.Path, "/") {
 	case "/healthz", "/live":
 		writeStatus(w, "ok")
 	case "/readyz", "/ready":
-		if s == nil {
-			writeUnavailable(w, notLoaded)
+		if cause != "" {
+			writeUnavailable(w, cause)
 		} else {
 			writeStatus(w, "ready")
 		}
 	case "/online":
 		switch {
-		case s == nil:
-			writeUnavailable(w, notLoaded)
-		case s.sdk.Status().Alone:
+		case cause != "":
+			writeUnavailable(w, cause)
+		case e.service.Load().sdk.Status().Alone:
 			writeUnavailable(w, "the edge is offline: its lease has expired and no node serves it, so it enrolls no new units")
 		default:
 			writeStatus(w, "online")
@@ -93,6 +93,17 @@ func (e *edge) serveHealth(w http.ResponseWriter, r *http.Request) {
 			"events, aliases and OFREP to a node"
 		_ = (&problem.Problem{Kind: noRoute, Detail: detail}).Write(w) // A problem can always be encoded.
 	}
+}
+
+// explainNotReady returns why the edge should get no traffic, or "".
+func (e *edge) explainNotReady() string {
+	switch {
+	case e.isStopping.Load():
+		return "the edge is stopping: send requests to another edge"
+	case e.service.Load() == nil || !e.isListening.Load():
+		return notLoaded
+	}
+	return ""
 }
 
 // monitoringHandler serves the health checks, the metrics and the status, without checking tokens.

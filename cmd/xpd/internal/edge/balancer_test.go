@@ -1,0 +1,200 @@
+package edge_test
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"os"
+	"os/exec"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/xpd-platform/xpd/cmd/xpd/internal/edge"
+	"github.com/xpd-platform/xpd/internal/pgtest"
+	"github.com/xpd-platform/xpd/internal/testkit"
+)
+
+const haproxyPath = "/usr/sbin/haproxy"
+
+func reserveAddress(t *testing.T) string {
+	t.Helper()
+	return fmt.Sprint("127.0.0.1:", pgtest.FreePorts(t, 1)[0])
+}
+
+// balancedEdges are two edges behind the shipped HAProxy configuration. The caller sends each request to HAProxy only once.
+type balancedEdges struct {
+	caller
+
+	options [2]edge.Options
+	edges   [2]*runningEdge
+	log     *logBuffer // of HAProxy
+}
+
+// startBalancedEdges starts an edge for each cluster. The clusters can be the same.
+func startBalancedEdges(t *testing.T, clusters ...*cluster) *balancedEdges {
+	t.Helper()
+	if _, err := os.Stat(haproxyPath); err != nil {
+		t.Skip("haproxy is not installed: make test installs it")
+	}
+	address := reserveAddress(t)
+	b := &balancedEdges{caller: newCaller(t, "http://"+address), log: new(logBuffer)}
+	haproxy := exec.CommandContext(t.Context(), haproxyPath, "-db", "-f", "../../../../examples/haproxy/haproxy.cfg")
+	haproxy.Env, haproxy.Stderr = []string{"XPD_BALANCER=" + address}, io.MultiWriter(b.log, t.Output())
+	for i, c := range clusters {
+		o := c.edgeOptions()
+		o.Listen, o.Lease, o.Timeout, o.Drain, o.MaxListenDelay = []string{reserveAddress(t)}, time.Second, 100*time.Millisecond, 2*time.Second, 0
+		b.options[i], b.edges[i] = o, startEdge(t, o)
+		b.edges[i].waitForStatus("/online", http.StatusOK)
+		haproxy.Env = append(haproxy.Env, fmt.Sprintf("XPD_EDGE%d=%s", i+1, o.Listen[0]))
+	}
+	testkit.NoError(t, haproxy.Start())
+	t.Cleanup(func() { _ = haproxy.Wait() }) // The end of the test kills HAProxy.
+	testkit.AwaitSuccess(t, "HAProxy listens", func(ctx context.Context) error { return probeAddress(ctx, address) })
+	return b
+}
+
+func probeAddress(ctx context.Context, address string) error {
+	conn, err := new(net.Dialer).DialContext(ctx, "tcp", address)
+	if err != nil {
+		return err
+	}
+	return conn.Close()
+}
+
+func (b *balancedEdges) restart(t *testing.T, i int) {
+	t.Helper()
+	b.edges[i].stop()
+	b.edges[i] = startEdge(t, b.options[i])
+}
+
+// visitDuring evaluates the flag "live" and sends events while fault runs. It returns the number of events.
+func (b *balancedEdges) visitDuring(t *testing.T, fault func()) int {
+	t.Helper()
+	var visitors sync.WaitGroup
+	var events atomic.Int64
+	var ended atomic.Bool
+	for range 2 {
+		visitors.Go(func() {
+			for isLast := false; !isLast && !t.Failed(); time.Sleep(5 * time.Millisecond) {
+				isLast = ended.Load()
+				b.want(200, `"live":"on"`, postTreatments, `{"unit":{"type":"user","id":"ann"},"flags":["live"]}`)
+				b.want(200, `"accepted":1`, postEvents, newEvent())
+				events.Add(1)
+			}
+		})
+	}
+	stop := func() {
+		ended.Store(true)
+		visitors.Wait()
+	}
+	defer stop() // A fault can end the test.
+	fault()
+	stop()
+	return int(events.Load())
+}
+
+// No request fails in a rolling restart, in an outage of the cluster, or in a restart during that outage.
+func TestHAProxy_servesThroughRestartsAndOutage(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, false)
+	c.putFlag("live", "on")
+	b := startBalancedEdges(t, c, c)
+	events := b.visitDuring(t, func() {
+		b.restart(t, 0)
+		b.restart(t, 1)
+		c.cut.Store(true)
+		b.waitForStatus("/online", http.StatusServiceUnavailable)
+		testkit.Await(t, "HAProxy has no online edge", func() bool { return b.log.contains("Running on backup") || t.Failed() })
+		b.want(200, "connect", "GET /xpd.js", "")
+		b.restart(t, 0)
+		c.cut.Store(false)
+		b.waitForStatus("/online", http.StatusOK)
+	})
+	if !t.Failed() {
+		testkit.Await(t, fmt.Sprint(events, " events are stored"), func() bool { return c.count("event") == events })
+	}
+}
+
+func TestHAProxy_prefersOnlineEdge(t *testing.T) {
+	t.Parallel()
+	cutOff, reachable := newCluster(t, false), newCluster(t, false)
+	b := startBalancedEdges(t, cutOff, reachable)
+	cutOff.cut.Store(true)
+	b.edges[0].waitForStatus("/online", http.StatusServiceUnavailable)
+	enrolledInARow := 0
+	testkit.Await(t, "the online edge gets every request", func() bool {
+		enrolledInARow++
+		if !strings.Contains(b.send(postTreatments, strings.Replace(bobRequest, "bob", uuid.NewString(), 1)).Body, `"assigned"`) {
+			enrolledInARow = 0
+		}
+		return enrolledInARow == 6
+	})
+}
+
+// A starting edge refuses connections until it has definitions. Its health port responds from the start.
+func TestEdge_listensOnceReady(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, false)
+	c.cut.Store(true)
+	o := c.edgeOptions()
+	o.Listen, o.HealthListen, o.MaxListenDelay = []string{reserveAddress(t)}, reserveAddress(t), testTimeout
+	var running sync.WaitGroup
+	t.Cleanup(running.Wait)
+	running.Go(func() {
+		if err := edge.Run(t.Context(), o); err != nil {
+			t.Errorf("Run() = %v, want nil", err)
+		}
+	})
+	testkit.AwaitSuccess(t, "the health port is open", func(ctx context.Context) error { return probeAddress(ctx, o.HealthListen) })
+	health := newCaller(t, "http://"+o.HealthListen)
+	health.want(200, "ok", "GET /healthz", "")
+	health.want(503, "has not loaded", "GET /readyz", "")
+	if err := probeAddress(t.Context(), o.Listen[0]); !errors.Is(err, syscall.ECONNREFUSED) {
+		t.Errorf("a connection to the starting edge = %v, want a refusal", err)
+	}
+	c.cut.Store(false)
+	health.waitForStatus("/readyz", http.StatusOK)
+	newCaller(t, "http://"+o.Listen[0]).want(200, `"assigned"`, postTreatments, annRequest)
+}
+
+// A stopping edge serves one more request on each open connection, and asks the caller to close the connection.
+func TestEdge_retiresConnections(t *testing.T) {
+	t.Parallel()
+	o := newCluster(t, false).edgeOptions()
+	o.Drain, o.MaxRetireTime = testTimeout, testTimeout
+	e := startEdge(t, o)
+	conn := testkit.Must(new(net.Dialer).DialContext(t.Context(), "tcp", e.addresses[0].String()))(t)
+	defer conn.Close()
+	responses := bufio.NewReader(conn)
+	sendEvent := func() (closes bool) {
+		r := testkit.Must(http.NewRequestWithContext(t.Context(), http.MethodPost, e.url+"/v1/events", strings.NewReader(newEvent())))(t)
+		r.Header.Set("Content-Type", "application/json")
+		testkit.NoError(t, r.Write(conn))
+		resp, err := http.ReadResponse(responses, r)
+		testkit.NoError(t, err)
+		defer resp.Body.Close()
+		if resp.StatusCode != http.StatusOK {
+			t.Errorf("an event got %s, want 200", resp.Status)
+		}
+		return resp.Close
+	}
+	if sendEvent() {
+		t.Error("a running edge closed the connection")
+	}
+	go e.stop() // The test's cleanup waits for this call.
+	e.waitForStatus("/readyz", http.StatusServiceUnavailable)
+	e.want(503, "is stopping", "GET /online", "")
+	if !sendEvent() {
+		t.Error("a stopping edge kept the connection open")
+	}
+}
