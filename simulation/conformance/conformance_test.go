@@ -25,6 +25,7 @@ func TestConformance(t *testing.T) {
 		}
 		t.Run("asyncio/nodes", func(t *testing.T) { runScenarios(t, f, "asyncio", f.configureNodes("n1")) })
 	})
+	t.Run("balancer", func(t *testing.T) { testBalancer(t, f) })
 	t.Run("erasure", func(t *testing.T) { testErasure(t, f) })
 	t.Run("hung node", func(t *testing.T) { testHungNode(t, f) })
 	t.Run("failover", func(t *testing.T) { testFailover(t, f) })

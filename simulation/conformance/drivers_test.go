@@ -38,7 +38,7 @@ type config struct {
 
 // command is one call of an SDK.
 type command struct {
-	Op         string         `json:"op"`   // treatment, flag, value, embed, purchase, alias, sign or flush
+	Op         string         `json:"op"`   // treatment, flag, value, embed, purchase, alias, queue_alias, sign or flush
 	User       any            `json:"user"` // a string or an integer
 	Experiment string         `json:"experiment"`
 	Flag       string         `json:"flag"`
@@ -72,7 +72,8 @@ type result struct {
 	Value     string `json:"value"`   // the value of a flag, as JSON
 	Token     string `json:"token"`
 	HTML      string `json:"html"`
-	Lost      int    `json:"lost"` // the events and exposures that the SDK has reported as lost
+	Lost      int    `json:"lost"`      // the events and exposures that the SDK has reported as lost
+	Conflicts int    `json:"conflicts"` // the queued merges that xpd has refused
 }
 
 // driver is one application that uses an SDK.

@@ -47,6 +47,7 @@ func runScenarios(t *testing.T, f *fixture, language string, c config) {
 	}
 	if language != "go" { // Go applications check a value's type and record its exposure themselves.
 		scenarios["fallback exposure"] = scenario.testFallbackIsNoExposure
+		scenarios["queued merges"] = scenario.testQueuedMerges
 	}
 	for name, run := range scenarios {
 		t.Run(name, func(t *testing.T) {
@@ -179,6 +180,29 @@ func (s scenario) testIdentityMerging(t *testing.T) {
 		}
 	}
 	flush(t, s.app, 0)
+}
+
+// Queued merges take effect in the order of their calls, so a shared device belongs to its first user. The second merge is no loss.
+func (s scenario) testQueuedMerges(t *testing.T) {
+	t.Helper()
+	const devices = 3
+	treatments := map[string]string{} // by the first account of each device
+	for range devices {
+		device, first := s.newUser(), s.newUser()
+		treatments[first] = show(t, s.app, device)
+		for _, account := range []string{first, s.newUser()} {
+			if r := s.app.execute(command{Op: "queue_alias", User: device, Account: account}); !r.OK {
+				t.Errorf("the merge was not queued: %+v", r)
+			}
+		}
+	}
+	isEdge := len(s.config.Addresses) == 1 // An edge that spools a merge counts the conflict itself.
+	if r := s.app.execute(command{Op: "flush"}); !r.OK || r.Lost != 0 || !isEdge && r.Conflicts != devices {
+		t.Errorf("flush returned %+v, want %d conflicts and no loss", r, devices)
+	}
+	for account, treatment := range treatments {
+		s.expectStored(t, account, treatment, 0)
+	}
 }
 
 // A signed user token works for its user only.

@@ -31,10 +31,12 @@ async function execute(client, command, longTimeout) {
     }
     case "alias":
       return { ok: await client.alias(command.user, command.account, longTimeout) };
+    case "queue_alias":
+      return { ok: client.queueAlias(command.user, command.account) };
     case "sign":
       return { token: signUserToken(command.signing_key, command.user) };
     default:
-      return { ok: await client.flush(longTimeout), lost: client.stats().lost };
+      return { ok: await client.flush(longTimeout), lost: client.stats().lost, conflicts: client.stats().conflicts };
   }
 }
 

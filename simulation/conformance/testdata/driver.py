@@ -43,9 +43,11 @@ def execute(command: dict[str, Any]) -> dict[str, Any]:
         return {"ok": client.track(user, "purchase", **command["purchase"])}
     if operation == "alias":
         return {"ok": wait(client.alias(user, command["account"], timeout=long_timeout))}
+    if operation == "queue_alias":
+        return {"ok": client.queue_alias(user, command["account"])}
     if operation == "sign":
         return {"token": xpd.sign_user_token(command["signing_key"], user)}
-    return {"ok": wait(client.flush(long_timeout)), "lost": client.stats().lost}
+    return {"ok": wait(client.flush(long_timeout)), "lost": client.stats().lost, "conflicts": client.stats().conflicts}
 
 
 for line in sys.stdin:
