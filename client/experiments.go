@@ -49,7 +49,8 @@ func (c *Client) Layers(ctx context.Context) ([]Layer, error) {
 }
 
 // CreateExperiment creates an experiment as a draft. If the experiment already exists with the same definition,
-// CreateExperiment returns it unchanged.
+// CreateExperiment returns it unchanged. Without d.Layer, the experiment gets a layer of its own, and all of its slots if d.Slots is nil.
+// A node of release 0.5 or earlier requires d.Layer.
 //
 // Every change to an experiment can carry a reason or be a dry run. See experiment.WithNote.
 func (c *Client) CreateExperiment(ctx context.Context, d Definition) (Experiment, error) {

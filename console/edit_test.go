@@ -100,7 +100,7 @@ func TestCreate(t *testing.T) {
 	if to := w.Header().Get("Location"); to != "/console/experiments/fresh?done=created" {
 		t.Errorf("redirected to %q: %s", to, w.Body)
 	}
-	want := []string{"POST /v1/layers", "POST /v1/experiments"}
+	want := []string{"POST /v1/experiments"}
 	if diff := cmp.Diff(want, api.listStoredChanges()); diff != "" {
 		t.Errorf("API requests (-want +got):\n%s", diff)
 	}
@@ -146,8 +146,9 @@ func TestChange_nothing(t *testing.T) {
 	t.Parallel()
 	whole, same := reflect.ValueOf(fullDefinition("whole")), reflect.ValueOf(fullDefinition("same"))
 	for i := range whole.NumField() {
-		if whole.Field(i).IsZero() && same.Field(i).IsZero() {
-			t.Errorf("fullDefinition does not set %s", whole.Type().Field(i).Name)
+		name := whole.Type().Field(i).Name
+		if isStored := name != "LayerUnitType" && name != "LayerDomain"; isStored && whole.Field(i).IsZero() && same.Field(i).IsZero() {
+			t.Errorf("fullDefinition does not set %s", name)
 		}
 	}
 	api := newService(t)

@@ -17,7 +17,7 @@ func TestDiffFields(t *testing.T) {
 	for _, p := range treatmentDiffFields("a") {
 		known = append(known, strings.TrimPrefix(p.field, "treatments.a."))
 	}
-	known = append(known, "key", "layer", "treatments") // The key and the layer never change.
+	known = append(known, "key", "layer", "unit_type", "domain", "treatments") // The key and the layer never change.
 	for _, typ := range []reflect.Type{reflect.TypeFor[Definition](), reflect.TypeFor[Treatment]()} {
 		for f := range typ.Fields() {
 			name, _, _ := strings.Cut(f.Tag.Get("json"), ",")

@@ -36,12 +36,13 @@ type SlotRange struct {
 //
 //openapi:name Arm
 //openapi:closed
+//openapi:schema {"required": ["key"]}
 type Treatment struct {
 	No      int16  `json:"-"`
 	Key     string `json:"key" jsonschema:"pattern=^[a-z0-9_-]{1\\,64}$"`
 	Name    string `json:"name,omitempty" jsonschema:"maxLength=100"` // The display name. The default is the key.
 	Control bool   `json:"control,omitempty"`
-	// With weight 0, the treatment keeps its units but gets no new units.
+	// With weight 0, the treatment keeps its units but gets no new units. A request can omit all weights, for an even split.
 	Weight  int              `json:"weight" jsonschema:"minimum=0,maximum=1000000"`
 	Emptied bool             `json:"emptied,omitempty"` // The treatment is withdrawn: its units stay assigned to it, but get no treatment.
 	Values  map[string]Value `json:"values,omitempty" jsonschema:"maxProperties=32"`
@@ -51,17 +52,27 @@ type Treatment struct {
 // all versions.
 //
 //openapi:closed
-//openapi:schema {"required": ["key", "layer", "slots"]}
+//openapi:schema {"required": ["key"]}
 type Definition struct {
 	Key         string `json:"key" jsonschema:"pattern=^[a-z0-9_-]{1\\,64}$"`
-	Name        string `json:"name,omitempty" jsonschema:"maxLength=100"`       // The display name. The default is the key.
-	Layer       string `json:"layer" jsonschema:"pattern=^[a-z0-9_-]{1\\,64}$"` // The key of the layer.
+	Name        string `json:"name,omitempty" jsonschema:"maxLength=100"` // The display name. The default is the key.
 	Description string `json:"description,omitempty" jsonschema:"maxLength=4096"`
 	Owner       string `json:"owner,omitempty" jsonschema:"maxLength=200"` // The responsible team or person.
 	// Labels for finding experiments. Each tag has 1 to 40 characters and no comma. Case does not distinguish tags.
-	Tags  []string    `json:"tags,omitempty" jsonschema:"maxItems=20"`
-	Slots []SlotRange `json:"slots" jsonschema:"maxItems=1000"` // Sorted, disjoint ranges. Without slots, no new units enroll.
-	// Exactly one treatment is the control. At least one weight is above zero.
+	Tags []string `json:"tags,omitempty" jsonschema:"maxItems=20"`
+
+	// The key of the layer. If a request names no layer, the experiment gets a layer of its own.
+	Layer string `json:"layer,omitempty" jsonschema:"required,pattern=^[a-z0-9_-]{1\\,64}$"`
+	// Only in a request without layer: the unit type of the experiment's own layer. The default is the unit type of the flags that the
+	// treatments set, or else user.
+	LayerUnitType string `json:"unit_type,omitempty" jsonschema:"pattern=^[a-z0-9_-]{1\\,64}$"`
+	// Only in a request without layer: the domain of the experiment's own layer. The default is everyone.
+	LayerDomain string `json:"domain,omitempty" jsonschema:"pattern=^[a-z0-9_-]{1\\,64}$"`
+	// Sorted, disjoint ranges. Without slots, no new units enroll. A request that omits both layer and slots gets all slots.
+	Slots []SlotRange `json:"slots" jsonschema:"maxItems=1000"`
+
+	// Exactly one treatment is the control. At least one weight is above zero. If a request marks no control, the control is the
+	// treatment with the key control, or else the first treatment.
 	Treatments []Treatment `json:"treatments" jsonschema:"minItems=1,maxItems=32"`
 	// The factors of a factorial experiment. If treatments is absent, xpd creates one treatment for each combination of levels.
 	Factors []Factor `json:"factors,omitempty"`
@@ -125,8 +136,8 @@ func (d Definition) Validate() error {
 	if err := validateName("name", d.Name); err != nil {
 		return err
 	}
-	if reason := checkKey(d.Layer); reason != "" {
-		return invalid("layer", "%s", reason)
+	if err := d.validateLayer(); err != nil {
+		return err
 	}
 	if len(d.Description) > maxDescription {
 		return invalid("description", "must be at most %d bytes long", maxDescription)
@@ -157,6 +168,20 @@ func (d Definition) Validate() error {
 		return invalid("max_units", "must not be below 0")
 	}
 	return validateMetrics(d.Metrics)
+}
+
+// validateLayer checks the key of the layer, or else the description of the experiment's own layer.
+func (d Definition) validateLayer() error {
+	for _, f := range []struct{ name, value string }{{"layer", d.Layer}, {"unit_type", d.LayerUnitType}, {"domain", d.LayerDomain}} {
+		switch reason := checkKey(f.value); {
+		case f.value == "":
+		case reason != "":
+			return invalid(f.name, "%s", reason)
+		case f.name != "layer" && d.Layer != "":
+			return invalid(f.name, "cannot be combined with layer, because the layer determines it: remove one of the two fields")
+		}
+	}
+	return nil
 }
 
 // validateSize checks the sample sizes, the follow-up period and the significance level of the statistical method.

@@ -67,6 +67,9 @@ func New(d Definition, now time.Time) (Experiment, error) {
 	if err := d.Validate(); err != nil {
 		return Experiment{}, err
 	}
+	if d.Layer == "" { // A store chooses the layer of such a definition first.
+		return Experiment{}, invalid("layer", "is required")
+	}
 	d.Treatments = numberTreatments(slices.Clone(d.Treatments), nil)
 	return Experiment{Definition: d, State: StateDraft, Version: 1, CreatedAt: now, UpdatedAt: now}, nil
 }

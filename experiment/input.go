@@ -30,24 +30,25 @@ type RampInput struct {
 type TreatmentInput struct {
 	Treatment
 
-	Weight *int                       `json:"weight"` // required; with 0, the treatment gets no new units
+	Weight *int                       `json:"weight"` // required if another treatment has a weight; with 0, the treatment gets no new units
 	Values map[string]json.RawMessage `json:"values"`
 }
 
-// Parse returns a valid definition or an *InvalidError.
+// Parse returns a valid definition or an *InvalidError. It fills in the defaults that do not depend on the cluster.
+//
+// A definition that names a layer gets no slots by default, because stored files and released clients rely on that.
 func (in DefinitionInput) Parse() (Definition, error) {
 	d := in.Definition
 	if strings.ContainsRune(d.Description, 0) {
 		return d, invalid("description", "must not contain the NUL character, which PostgreSQL cannot store")
 	}
-	d.Treatments = make([]Treatment, len(in.Treatments))
-	for i, t := range in.Treatments {
-		var err error
-		if d.Treatments[i], err = t.parse(fmt.Sprintf("treatments[%d]", i)); err != nil {
-			return Definition{}, err
-		}
+	if d.Layer == "" && d.Slots == nil {
+		d.Slots = []SlotRange{{From: 0, To: SlotCount}}
 	}
 	var err error
+	if d.Treatments, err = parseTreatments(in.Treatments); err != nil {
+		return Definition{}, err
+	}
 	if len(in.Treatments) == 0 && len(in.Factors) > 0 {
 		if d.Treatments, err = Cross(in.Factors); err != nil {
 			return Definition{}, err
@@ -69,12 +70,32 @@ func (in DefinitionInput) Parse() (Definition, error) {
 	return d, d.Validate()
 }
 
-func (in TreatmentInput) parse(field string) (Treatment, error) {
-	if in.Weight == nil {
-		return Treatment{}, invalid(field+".weight", "is required")
+// parseTreatments splits the units evenly if no treatment has a weight, and chooses the control if no treatment is marked.
+func parseTreatments(inputs []TreatmentInput) (_ []Treatment, err error) {
+	hasWeights := slices.ContainsFunc(inputs, func(in TreatmentInput) bool { return in.Weight != nil && !in.Emptied })
+	treatments := make([]Treatment, len(inputs))
+	for i, in := range inputs {
+		field := fmt.Sprintf("treatments[%d]", i)
+		if in.Weight == nil && hasWeights {
+			return nil, invalid(field+".weight", "is required, because another treatment has a weight: set all weights, or none for an even split")
+		}
+		if treatments[i], err = in.parse(field); err != nil {
+			return nil, err
+		}
 	}
+	if len(inputs) > 0 && !slices.ContainsFunc(treatments, func(t Treatment) bool { return t.Control }) {
+		treatments[max(0, slices.IndexFunc(treatments, func(t Treatment) bool { return t.Key == "control" }))].Control = true
+	}
+	return treatments, nil
+}
+
+func (in TreatmentInput) parse(field string) (Treatment, error) {
 	t := in.Treatment
-	t.Weight = *in.Weight
+	if in.Weight != nil {
+		t.Weight = *in.Weight
+	} else if !t.Emptied {
+		t.Weight = 1
+	}
 	for _, name := range slices.Sorted(maps.Keys(in.Values)) { // sorted, so that errors are the same each time
 		var v Value
 		if err := v.UnmarshalJSON(in.Values[name]); err != nil {

@@ -57,7 +57,7 @@ func (r *reader) parseOverrides(text string) *yaml.Node {
 		r.addProblem(top.Line, "", "expected fields of an experiment, such as max_units: 1000")
 		return nil
 	}
-	for _, name := range []string{"key", "layer", "state"} {
+	for _, name := range []string{"key", "layer", "unit_type", "domain", "state"} {
 		if node := yamlfile.Child(top, name); node != nil {
 			r.addProblem(node.Line, name, "cannot be set here")
 		}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/experiment"
@@ -34,7 +35,13 @@ func Plan(ctx context.Context, c *client.Client, want Set) ([]Step, error) {
 	if err != nil {
 		return nil, err
 	}
-	planned, err := applyplan.Plan(have, want.encode())
+	set := want.encode()
+	placed, newLayers, err := applyplan.PlaceExperiments(have, set)
+	if err != nil {
+		return nil, err
+	}
+	set.Experiments, set.Layers = placed, append(set.Layers, newLayers...)
+	planned, err := applyplan.Plan(have, set)
 	if err != nil {
 		return nil, err
 	}
@@ -77,15 +84,25 @@ func fetchCluster(ctx context.Context, c *client.Client, want Set) (have applypl
 			err = nil
 		}
 	}
-	if err == nil && len(want.Flags) > 0 {
-		var list experiment.FlagList
-		list, err = c.Flags().List(ctx, experiment.DefaultStaleDays)
-		have.Flags = list.Flags
+	if err == nil {
+		have.Flags, err = fetchFlags(ctx, c, want)
 	}
 	if err == nil && len(want.Experiments) > 0 {
 		have.Experiments, err = fetchExperiments(ctx, c)
 	}
 	return have, err
+}
+
+// fetchFlags returns the flags if want declares flags, or has an experiment whose own layer may take the unit type of a flag.
+func fetchFlags(ctx context.Context, c *client.Client, want Set) ([]experiment.FlagStatus, error) {
+	if len(want.Flags) == 0 && !slices.ContainsFunc(want.Experiments, func(e Experiment) bool { return e.Layer == "" }) {
+		return nil, nil
+	}
+	list, err := c.Flags().List(ctx, experiment.DefaultStaleDays)
+	if p, ok := errors.AsType[*client.Problem](err); ok && p.Status == http.StatusNotFound && len(want.Flags) == 0 {
+		return nil, nil
+	}
+	return list.Flags, err
 }
 
 func fetchExperiments(ctx context.Context, c *client.Client) (experiments []experiment.Experiment, _ error) {

@@ -74,8 +74,9 @@ func recordUsedFields(v reflect.Value, used map[string]bool) {
 	if v.Kind() != reflect.Struct {
 		return
 	}
+	onlyInRequests := []string{"Definition.LayerUnitType", "Definition.LayerDomain"}
 	for field, value := range v.Fields() {
-		if name := v.Type().Name() + "." + field.Name; field.IsExported() && field.Tag.Get("json") != "-" {
+		if name := v.Type().Name() + "." + field.Name; field.IsExported() && field.Tag.Get("json") != "-" && !slices.Contains(onlyInRequests, name) {
 			used[name] = used[name] || !value.IsZero()
 			recordUsedFields(value, used)
 		}

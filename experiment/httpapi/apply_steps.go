@@ -52,7 +52,7 @@ func (a *applier) apply(ctx context.Context, id uuid.UUID) (err error) {
 	if err != nil {
 		return err
 	}
-	merged, err := promotion.MergeSet(ctx, promotion.Input{ApplyRequest: a.request, Cluster: a.cluster, Records: records, Histories: tx, Now: a.server.Now()})
+	merged, err := a.mergeRequest(ctx, records)
 	if err != nil {
 		return err
 	}
@@ -80,6 +80,22 @@ func (a *applier) apply(ctx context.Context, id uuid.UUID) (err error) {
 		return err
 	}
 	return tx.SaveReceipt(ctx, id, a.result)
+}
+
+// mergeRequest returns the definitions that the cluster should have, including the new layers of experiments that name no layer.
+func (a *applier) mergeRequest(ctx context.Context, records []promotion.Record) (promotion.Result, error) {
+	placed, newLayers, err := applyplan.PlaceExperiments(a.cluster, a.request.DefinitionSet)
+	if err != nil {
+		return promotion.Result{}, describeFailure("", err)
+	}
+	in := promotion.Input{ApplyRequest: a.request, Cluster: a.cluster, Records: records, Histories: a.set.Transaction, Now: a.server.Now()}
+	in.Experiments = placed
+	merged, err := promotion.MergeSet(ctx, in)
+	isUnused := func(l wire.LayerDefinition) bool { // The merge omits an experiment that stays deleted.
+		return !slices.ContainsFunc(merged.Set.Experiments, func(e wire.DeclaredExperiment) bool { return e.Layer == l.Key })
+	}
+	merged.Set.Layers = slices.Concat(merged.Set.Layers, slices.DeleteFunc(newLayers, isUnused))
+	return merged, err
 }
 
 // takeSteps adds the steps to the result, and returns the setbacks by object. It refuses a set that would run into the request's timeout,

@@ -10,6 +10,7 @@ import (
 
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/experiment/wire"
+	"github.com/xpd-platform/xpd/internal/ownlayer"
 	"github.com/xpd-platform/xpd/internal/route"
 )
 
@@ -60,15 +61,18 @@ func (s *server) createExperiment(r *route.Request) (wire.Experiment, error) {
 	e, err := s.Experiments.CreateExperiment(r.Context(), d)
 	if errors.Is(err, experiment.ErrExists) {
 		r.Status = http.StatusOK
-		if e, err = s.Experiments.Experiment(r.Context(), d.Key); err == nil && !sameDefinition(e.Definition, d.StoredAs(e.Definition, true)) {
-			err = experiment.ErrExists
-		}
+		e, err = s.findIdentical(r.Context(), d)
 	}
 	if err != nil {
 		return wire.Experiment{}, err
 	}
 	out := encodeExperiment(e)
-	out.Warnings = append(experimentWarnings(e, s.Now()), crossExperimentWarnings(r.Context(), s, e)...)
+	var unstored []experiment.Layer
+	if d.Layer == "" && experiment.NoteOf(r.Context()).DryRun { // The dry run has rolled back the experiment's own layer.
+		unstored = append(unstored, ownlayer.Describe(d, s.listFlagsForWarnings(r.Context())))
+		unstored[0].Key = e.Layer
+	}
+	out.Warnings = append(experimentWarnings(e, s.Now()), crossExperimentWarnings(r.Context(), s, e, unstored...)...)
 	if experiment.NoteOf(r.Context()).DryRun {
 		r.Status = http.StatusOK
 		return out, nil
@@ -76,6 +80,31 @@ func (s *server) createExperiment(r *route.Request) (wire.Experiment, error) {
 	r.ResponseHeader.Set("Location", "/v1/experiments/"+url.PathEscape(e.Key))
 	setETag(r, e.Version)
 	return out, nil
+}
+
+// findIdentical returns the experiment with the key of d, or experiment.ErrExists if d would not have created that experiment.
+func (s *server) findIdentical(ctx context.Context, d experiment.Definition) (experiment.Experiment, error) {
+	e, err := s.Experiments.Experiment(ctx, d.Key)
+	if err != nil {
+		return e, err
+	}
+	d, err = s.keepOwnLayer(ctx, d, e)
+	if _, isInvalid := errors.AsType[*experiment.InvalidError](err); isInvalid || err == nil && !sameDefinition(e.Definition, d.StoredAs(e.Definition, true)) {
+		return e, experiment.ErrExists
+	}
+	return e, err
+}
+
+// keepOwnLayer returns d in the layer of the stored experiment, if d names no layer.
+func (s *server) keepOwnLayer(ctx context.Context, d experiment.Definition, stored experiment.Experiment) (experiment.Definition, error) {
+	if d.Layer != "" {
+		return d, nil
+	}
+	l, err := s.Layers.Layer(ctx, stored.Layer)
+	if err != nil {
+		return d, err
+	}
+	return ownlayer.Keep(d, l)
 }
 
 func setETag(r *route.Request, version int64) { r.ResponseHeader.Set("ETag", etag(version)) }

@@ -85,6 +85,9 @@ func (s *server) reviseExperiment(r *route.Request) (wire.Experiment, error) {
 		return wire.Experiment{}, err
 	}
 	previous, err := s.checkReadOnly(r.Request, req, version)
+	if err == nil {
+		d, err = s.keepOwnLayer(r.Context(), d, previous)
+	}
 	if err != nil {
 		return wire.Experiment{}, err
 	}
@@ -137,6 +140,9 @@ func (s *server) patchExperiment(r *route.Request, key string) (wire.Experiment,
 			return wire.Experiment{}, err
 		}
 		d, err := applyPatch(previous, patch)
+		if err == nil {
+			d, err = s.keepOwnLayer(r.Context(), d, previous)
+		}
 		if err != nil {
 			return wire.Experiment{}, err
 		}

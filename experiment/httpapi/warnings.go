@@ -36,8 +36,8 @@ func experimentWarnings(e experiment.Experiment, now time.Time) []string {
 }
 
 // crossExperimentWarnings warns of other experiments that set the same parameters, or that require e although e gives
-// no treatment. It ignores read errors, because the change has already been made.
-func crossExperimentWarnings(ctx context.Context, s *server, e experiment.Experiment) []string {
+// no treatment. It ignores read errors, because the change has already been made. unstored has the layers of a dry run.
+func crossExperimentWarnings(ctx context.Context, s *server, e experiment.Experiment, unstored ...experiment.Layer) []string {
 	others, err := s.Experiments.Experiments(ctx)
 	if err != nil {
 		return nil
@@ -47,13 +47,22 @@ func crossExperimentWarnings(ctx context.Context, s *server, e experiment.Experi
 		return nil
 	}
 	var flags []experiment.FeatureFlag
-	if s.Flags != nil && len(e.Clashes(others, layers)) > 0 {
-		list, _ := s.Flags.List(ctx, experiment.DefaultStaleDays)
-		for _, f := range list.Flags {
-			flags = append(flags, f.FeatureFlag)
-		}
+	if layers = slices.Concat(layers, unstored); len(e.Clashes(others, layers)) > 0 {
+		flags = s.listFlagsForWarnings(ctx)
 	}
 	return append(e.ClashesOnFlags(others, layers, flags), warnAboutDependents(e, others)...)
+}
+
+// listFlagsForWarnings returns no flags if they cannot be read.
+func (s *server) listFlagsForWarnings(ctx context.Context) (flags []experiment.FeatureFlag) {
+	if s.Flags == nil {
+		return nil
+	}
+	list, _ := s.Flags.List(ctx, experiment.DefaultStaleDays)
+	for _, f := range list.Flags {
+		flags = append(flags, f.FeatureFlag)
+	}
+	return flags
 }
 
 // warnAboutDependents names the experiments whose prerequisite no unit meets, because e has stopped giving treatments.

@@ -195,6 +195,9 @@ func emptyFields(path string, values ...reflect.Value) []string {
 			if f.Tag.Get("json") == "-" || !f.IsExported() || f.Name == "Impact" { // The tests of impacts need flags, and are in the package api.
 				continue
 			}
+			if f.Name == "LayerUnitType" || f.Name == "LayerDomain" { // Only requests have these fields.
+				continue
+			}
 			fields := make([]reflect.Value, len(values))
 			for j, v := range values {
 				fields[j] = v.Field(i)

@@ -96,8 +96,8 @@ func (s *Store) Experiment(ctx context.Context, key string) (experiment.Experime
 	return found, nil
 }
 
-// CreateExperiment stores the first version of an experiment, a draft. It returns
-// an *experiment.InvalidError, also for a layer that does not exist, an
+// CreateExperiment stores the first version of an experiment, a draft. If d names no layer, the experiment gets a layer of its own.
+// It returns an *experiment.InvalidError, also for a layer that does not exist, an
 // *experiment.SlotsError, or experiment.ErrExists if the key is taken.
 func (s *Store) CreateExperiment(ctx context.Context, d experiment.Definition) (experiment.Experiment, error) {
 	if err := checkRules(ctx, s, d); err != nil {
@@ -105,6 +105,9 @@ func (s *Store) CreateExperiment(ctx context.Context, d experiment.Definition) (
 	}
 	return s.changeExperiment(ctx, "create", impactstore.Request{Key: d.Key, Definition: &d}, func(ctx context.Context, tx pgx.Tx) (experiment.Experiment, error) {
 		filled, err := resolveSharedMetrics(ctx, tx, d, nil)
+		if err == nil && d.Layer == "" {
+			filled, err = placeInOwnLayer(ctx, tx, filled, s.timestamp())
+		}
 		if err != nil {
 			return experiment.Experiment{}, err
 		}
@@ -115,9 +118,9 @@ func (s *Store) CreateExperiment(ctx context.Context, d experiment.Definition) (
 		if _, err := readExperiment(ctx, tx, d.Key); !errors.Is(err, experiment.ErrNotFound) {
 			return e, errorOr(err, experiment.ErrExists)
 		}
-		layer, err := readLayer(ctx, tx, d.Layer)
+		layer, err := readLayer(ctx, tx, e.Layer)
 		if errors.Is(err, experiment.ErrNotFound) {
-			return e, &experiment.InvalidError{Field: "layer", Reason: fmt.Sprintf("the layer %q does not exist: create the layer first", d.Layer)}
+			return e, &experiment.InvalidError{Field: "layer", Reason: fmt.Sprintf("the layer %q does not exist: create the layer first, or omit layer", e.Layer)}
 		}
 		if err != nil {
 			return e, err

@@ -10,7 +10,9 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/experiment/pgstore/internal/flagstore"
 	"github.com/xpd-platform/xpd/experiment/pgstore/internal/tables"
+	"github.com/xpd-platform/xpd/internal/ownlayer"
 )
 
 // saltBytes is large enough that random salts never collide.
@@ -116,24 +118,55 @@ func (s *Store) CreateLayer(ctx context.Context, l experiment.Layer) (experiment
 		case !errors.Is(err, experiment.ErrNotFound):
 			return false, err
 		}
-		if err := checkLayerDomain(ctx, tx, l); err != nil {
-			return false, err
-		}
-		_, err = tx.Exec(ctx, insertLayerSQL, pgx.NamedArgs{
-			"key": l.Key, "unit_type": l.UnitType, "domain": l.Domain, "salt": salt, "created_at": createdAt,
-		})
-		if err != nil {
-			return false, err
-		}
-		if stored, err = readLayer(ctx, tx, l.Key); err != nil {
-			return false, err
-		}
-		return false, saveTargetVersion(ctx, tx, note, targetRow{}, layerVersion(stored))
+		l.Salt, l.CreatedAt = salt, createdAt
+		stored, err = insertLayer(ctx, tx, l, note)
+		return false, err
 	})
 	if err != nil {
 		return experiment.Layer{}, fmt.Errorf("create layer %q: %w", l.Key, err)
 	}
 	return stored, nil
+}
+
+// insertLayer stores l and its first version, and returns l with its ID.
+func insertLayer(ctx context.Context, tx pgx.Tx, l experiment.Layer, note experiment.Note) (experiment.Layer, error) {
+	if err := checkLayerDomain(ctx, tx, l); err != nil {
+		return l, err
+	}
+	_, err := tx.Exec(ctx, insertLayerSQL, pgx.NamedArgs{
+		"key": l.Key, "unit_type": l.UnitType, "domain": l.Domain, "salt": l.Salt, "created_at": l.CreatedAt,
+	})
+	if err != nil {
+		return l, err
+	}
+	if l, err = readLayer(ctx, tx, l.Key); err != nil {
+		return l, err
+	}
+	return l, saveTargetVersion(ctx, tx, note, targetRow{}, layerVersion(l))
+}
+
+// placeInOwnLayer returns the new experiment d, which names no layer, in a layer of its own. It creates the layer within tx, so a
+// refused experiment leaves no layer behind.
+func placeInOwnLayer(ctx context.Context, tx pgx.Tx, d experiment.Definition, now time.Time) (_ experiment.Definition, err error) {
+	if err := d.Validate(); err != nil {
+		return d, err
+	}
+	var existing experiment.Definitions
+	if existing.Layers, err = readLayers(ctx, tx); err != nil {
+		return d, err
+	}
+	if existing.Experiments, err = readExperiments(ctx, tx, ""); err != nil {
+		return d, err
+	}
+	if existing.Flags, err = flagstore.ReadAll(ctx, tx); err != nil {
+		return d, err
+	}
+	l, isNew := ownlayer.Choose(d, existing)
+	if isNew {
+		l.Salt, l.CreatedAt = newSalt(), now
+		_, err = insertLayer(ctx, tx, l, experiment.NoteOf(ctx))
+	}
+	return ownlayer.Place(d, l.Key), err
 }
 
 func newSalt() []byte {

@@ -20,6 +20,8 @@ type DefinitionSet struct {
 }
 
 // DeclaredExperiment is a definition with the state that the experiment should have.
+//
+//openapi:schema {"required": ["key"]}
 type DeclaredExperiment struct {
 	experiment.Definition
 

@@ -119,7 +119,7 @@ func (p *planner) checkExperiments(ordered []wire.DeclaredExperiment) (clashes m
 			return nil, fmt.Errorf("experiment %s: %w", e.Key, err)
 		}
 		if !slices.ContainsFunc(layers, func(l experiment.Layer) bool { return l.Key == e.Layer }) {
-			return nil, fmt.Errorf("experiment %s: layer %s does not exist: declare the layer under layers, with its unit_type", e.Key, e.Layer)
+			return nil, fmt.Errorf("experiment %s: layer %s does not exist: declare the layer under layers, with its unit_type, or omit layer", e.Key, e.Layer)
 		}
 		i := slices.IndexFunc(experiments, func(o experiment.Experiment) bool { return o.Key == e.Key })
 		if i < 0 {

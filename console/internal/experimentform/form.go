@@ -233,17 +233,17 @@ func submitExperiment(v *web.Visit, stored *client.Experiment) error {
 // and leaves the problems or the preview in p. The button is "save", "insist" (save and accept the bias) or "rerun"
 // (save and start a new run). Any other button requests a preview.
 func (p *formPage) saveOrPreview(ctx context.Context, v *web.Visit, s inventory.Catalog, button string) (next string, err error) {
-	def, layer := p.buildDefinition(v, s)
+	def := p.buildDefinition(v, s)
 	if p.HasErrors() {
 		return "", nil
 	}
-	if err := p.addPreview(ctx, v, def, layer, s); err != nil || p.Preview == nil {
+	if err := p.addPreview(ctx, v, def, s); err != nil || p.Preview == nil {
 		return "", err
 	}
 	reruns := button == "rerun" && p.Ran()
 	savesWithoutBias := button == "save" && p.Bias == ""
 	pressedSave := !p.HasErrors() && (savesWithoutBias || button == "insist" || reruns)
-	if !v.ConfirmPreview(pressedSave, def.WithNewest(p.shared), layer, p.Preview.Impact) {
+	if !v.ConfirmPreview(pressedSave, def.WithNewest(p.shared), p.Preview.Impact) {
 		return "", nil
 	}
 	p.Preview, p.Bias = nil, ""
@@ -258,7 +258,7 @@ func (p *formPage) saveOrPreview(ctx context.Context, v *web.Visit, s inventory.
 		fallthrough
 	default:
 		note := experiment.Note{Reason: p.Reason, AcceptBias: p.Was != nil && (p.AcceptBias || button == "insist")}
-		e, err = p.save(experiment.WithNote(ctx, note), v, def, layer, s)
+		e, err = p.save(experiment.WithNote(ctx, note), v, def)
 	}
 	if err = p.addRefusal(err); err != nil || p.HasErrors() || p.Bias != "" {
 		return "", err
@@ -313,9 +313,8 @@ func (p *formPage) crossFactorsIfNeeded() bool {
 	return true
 }
 
-// buildDefinition converts the form to a definition and records validation errors in p. It also returns the
-// experiment's dedicated layer, if the form selects no existing layer.
-func (p *formPage) buildDefinition(v *web.Visit, s inventory.Catalog) (experiment.Definition, *client.Layer) {
+// buildDefinition converts the form to a definition and records validation errors in p.
+func (p *formPage) buildDefinition(v *web.Visit, s inventory.Catalog) experiment.Definition {
 	var base experiment.Definition
 	if p.Was != nil {
 		base = p.Was.Definition
@@ -328,10 +327,8 @@ func (p *formPage) buildDefinition(v *web.Visit, s inventory.Catalog) (experimen
 	if p.Was == nil && slices.ContainsFunc(s.Experiments, func(e client.Experiment) bool { return e.Key == def.Key }) {
 		errs["key"] = fmt.Sprintf("An experiment with the key %s already exists. Enter another name or another key.", def.Key)
 	}
-	var layer *client.Layer
 	if p.Layer == "" {
-		l := dedicatedLayer(client.Layer{Key: cmp.Or(def.Key, "new"), UnitType: forms.KeyFrom(p.UnitType), Domain: p.Domain}, s)
-		if layer, def.Layer = &l, l.Key; l.UnitType == "" {
+		if def.LayerUnitType, def.LayerDomain = forms.KeyFrom(p.UnitType), p.Domain; def.LayerUnitType == "" {
 			errs["unit_type"] = "Enter the unit type, such as user."
 		}
 	}
@@ -356,7 +353,7 @@ func (p *formPage) buildDefinition(v *web.Visit, s inventory.Catalog) (experimen
 			p.addFieldError("eligible", err.Error())
 		}
 	}
-	return def, layer
+	return def
 }
 
 // AllocateSlots gives def the slots for the traffic share in the form. It prefers owned, the experiment's current slots, to
@@ -381,51 +378,10 @@ func (p *formPage) allocateSlots(def *experiment.Definition, owned, free []exper
 	}
 }
 
-// dedicatedLayer returns a layer for an experiment that shares no layer. It reuses a matching unused layer, such as one
-// from an earlier attempt, or else returns a new layer with a free key.
-func dedicatedLayer(want client.Layer, s inventory.Catalog) client.Layer {
-	key := want.Key
-	for n := 2; ; n++ {
-		l := s.Layer(want.Key)
-		if l.Key == "" {
-			return want
-		}
-		used := slices.ContainsFunc(s.Experiments, func(e client.Experiment) bool { return e.Layer == l.Key })
-		if !used && l.UnitType == want.UnitType && l.Domain == want.Domain {
-			return l
-		}
-		want.Key = fmt.Sprintf("%.*s_%d", forms.MaxKeyLength, key, n)
-	}
-}
-
-// save creates or updates the experiment, or does a dry run if ctx requests one. If layer is not nil, save also creates
-// that dedicated layer.
-func (p *formPage) save(ctx context.Context, v *web.Visit, def experiment.Definition, layer *client.Layer, s inventory.Catalog) (client.Experiment, error) {
-	dry := experiment.NoteOf(ctx).DryRun
-	switch {
-	case p.Was != nil:
+// save creates or updates the experiment, or does a dry run if ctx requests one.
+func (p *formPage) save(ctx context.Context, v *web.Visit, def experiment.Definition) (client.Experiment, error) {
+	if p.Was != nil {
 		return v.API.ReviseExperiment(ctx, def, p.Version)
-	case layer == nil:
-	case !dry:
-		if _, err := v.API.Targets().CreateLayer(ctx, experiment.Layer{Key: layer.Key, UnitType: layer.UnitType, Domain: layer.Domain}); err != nil {
-			return client.Experiment{}, err
-		}
-	case layer.CreatedAt.IsZero():
-		// Layers cannot be deleted, so a dry run creates none. It uses an existing layer of the same unit type instead,
-		// without taking any slots.
-		substitute := def
-		i := slices.IndexFunc(s.Layers, func(l client.Layer) bool { return l.UnitType == layer.UnitType && !s.HasPrerequisiteOf(def, l.Key) })
-		if i < 0 { // the prerequisites are validated on saving
-			substitute.Requires = nil
-			i = slices.IndexFunc(s.Layers, func(l client.Layer) bool { return l.UnitType == layer.UnitType })
-		}
-		if i < 0 {
-			return client.Experiment{Definition: def}, nil
-		}
-		substitute.Layer, substitute.Slots, substitute.Ramp = s.Layers[i].Key, []experiment.SlotRange{}, nil
-		e, err := v.API.CreateExperiment(ctx, substitute)
-		e.Definition, e.Warnings = def, nil // the warnings would refer to the substitute layer
-		return e, err
 	}
 	return v.API.CreateExperiment(ctx, def)
 }

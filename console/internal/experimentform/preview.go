@@ -1,7 +1,6 @@
 package experimentform
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -20,26 +19,30 @@ import (
 
 // addPreview sets p.Preview from a dry run, or records why the API would refuse def. A change that needs the user to accept a bias
 // gets both p.Bias and a preview.
-func (p *formPage) addPreview(ctx context.Context, v *web.Visit, def experiment.Definition, layer *client.Layer, s inventory.Catalog) error {
+func (p *formPage) addPreview(ctx context.Context, v *web.Visit, def experiment.Definition, s inventory.Catalog) error {
 	note := experiment.Note{Reason: p.Reason, AcceptBias: p.Was != nil && p.AcceptBias, DryRun: true, Impact: new(experiment.Impact)}
-	e, err := p.save(experiment.WithNote(ctx, note), v, def, layer, s)
+	e, err := p.save(experiment.WithNote(ctx, note), v, def)
 	if problem, ok := web.AsProblem(err); ok && problem.Type == client.ProblemStaleETag && p.Was != nil {
 		// Preview the form against the current version, so that the user's input is not lost.
 		p.Version = p.Was.Version
 		p.General = append(p.General, "Another user has changed the experiment in the meantime. Nothing was saved. "+
 			"Review the preview below, because saving this form may revert that user's changes.")
-		e, err = p.save(experiment.WithNote(ctx, note), v, def, layer, s)
+		e, err = p.save(experiment.WithNote(ctx, note), v, def)
 	}
 	if problem, ok := web.AsProblem(err); ok && problem.Type == client.ProblemBias {
 		p.Bias, note.AcceptBias = describeBias(problem), true
-		e, err = p.save(experiment.WithNote(ctx, note), v, def, layer, s)
+		e, err = p.save(experiment.WithNote(ctx, note), v, def)
 	}
 	if err != nil {
 		p.Bias = ""
 		return p.addRefusal(err)
 	}
 	if p.Preview = newPreview(ctx, v, p, def, e); p.Was == nil {
-		p.Preview.Text = enrollmentText(def, *cmp.Or(layer, new(s.Layer(def.Layer))), s.Domains, v)
+		layer := s.Layer(def.Layer)
+		if def.Layer == "" {
+			layer = client.Layer{UnitType: def.LayerUnitType, Domain: def.LayerDomain}
+		}
+		p.Preview.Text = enrollmentText(def, layer, s.Domains, v)
 	}
 	p.Preview.Impact = changeview.DescribeImpactIfRelevant(v, *note.Impact, false)
 	if p.Preview.Changes = p.Preview.Impact.CorrectEffects(p.Preview.Changes); p.Bias != "" { // The refusal already explains the effects.
@@ -50,13 +53,9 @@ func (p *formPage) addPreview(ctx context.Context, v *web.Visit, def experiment.
 
 // newPreview describes the effect of saving def. The experiment e is the API's response to the dry run.
 func newPreview(ctx context.Context, v *web.Visit, p *formPage, def experiment.Definition, e client.Experiment) *changeview.Preview {
-	stored := e.Definition // has the shared metrics filled in
-	if p.Was == nil {
-		stored = def.WithNewest(p.shared) // the dry run for a new layer does not return the real definition
-	}
 	out := &changeview.Preview{
 		Changes: changeview.NewChanges(e.Changes), Biased: len(experiment.Biased(e.Changes)) > 0,
-		Launch: launch.LoadSummary(ctx, v, stored), Warnings: append(p.rewrittenNumbers(), describePastRampSteps(def, p.Was, v.Server.Now(), v.Zone)...),
+		Launch: launch.LoadSummary(ctx, v, e.Definition), Warnings: append(p.rewrittenNumbers(), describePastRampSteps(def, p.Was, v.Server.Now(), v.Zone)...),
 	}
 	out.Warnings = append(out.Warnings, p.Choices.WarnAboutAttributes(def.Eligible)...)
 	if p.Rate != "" && p.Lift != "" && def.PlannedUnits == 0 {

@@ -44,10 +44,3 @@ func (s Catalog) Layer(key string) client.Layer {
 	}
 	return client.Layer{}
 }
-
-// HasPrerequisiteOf reports whether a layer contains a prerequisite of d, in which case d cannot be in that layer.
-func (s Catalog) HasPrerequisiteOf(d experiment.Definition, layer string) bool {
-	return slices.ContainsFunc(s.Experiments, func(e client.Experiment) bool {
-		return e.Layer == layer && slices.ContainsFunc(d.Requires, func(r experiment.Requirement) bool { return r.Experiment == e.Key })
-	})
-}
