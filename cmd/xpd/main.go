@@ -38,6 +38,7 @@ import (
 	"github.com/xpd-platform/xpd/cmd/xpd/internal/recommendcmd"
 	"github.com/xpd-platform/xpd/cmd/xpd/internal/reportcmd"
 	"github.com/xpd-platform/xpd/cmd/xpd/internal/sinkcmd"
+	"github.com/xpd-platform/xpd/cmd/xpd/internal/sqlcmd"
 	"github.com/xpd-platform/xpd/cmd/xpd/internal/targetcmd"
 )
 
@@ -68,6 +69,7 @@ type cli struct {
 	Import  importcmd.Import   `cmd:"" group:"Data import and export" help:"Import assignments or events from a file."`
 	Feed    feedcmd.Feed       `cmd:"" group:"Data import and export" help:"Manage scheduled imports from other systems."`
 	Sink    sinkcmd.Sink       `cmd:"" group:"Data import and export" help:"Export data to Parquet, Kafka, ClickHouse or a webhook."`
+	SQL     sqlcmd.SQL         `cmd:"" name:"sql" group:"Data import and export" help:"Print the SQL that creates xpd.track, for migrations and tests." detail:"The output is one statement, which a database's owner can run on any PostgreSQL server, through any driver and repeatedly. The statement does nothing in a database whose tracking is managed by pgctl apply. The command needs no cluster."`
 	Archive archivecmd.Archive `cmd:"" group:"Data import and export" help:"Move old events from the database to monthly files."`
 
 	Retention archivecmd.Retention `cmd:"" group:"Data import and export" help:"Delete old events automatically."`

@@ -1,5 +1,5 @@
--- The objects of the schema xpd in an application's database. pgctl apply runs this file as the role xpd_tracking, and
--- again whenever the file has changed.
+-- The objects of the schema xpd in an application's database. Applications' functions and views depend on these functions,
+-- so a released function keeps its signature. The text has no percent sign, which some drivers take for a placeholder.
 
 -- Each key starts with the caller's transaction ID, so a caller never waits for another transaction. Vacuum must not
 -- truncate the tables, because that takes an exclusive lock.
@@ -68,6 +68,7 @@ DECLARE
 	END;
 BEGIN
 	IF problem IS NULL AND type COLLATE "C" = 'purchase' THEN
+		currency := upper(currency COLLATE "C");
 		problem := CASE
 			WHEN (currency COLLATE "C" ~ '^[A-Z][A-Z][A-Z]$') IS NOT TRUE THEN 'currency: must be an ISO 4217 currency code, such as EUR'
 			WHEN items_total IS NULL THEN 'items_total: is required in a purchase'
@@ -84,7 +85,7 @@ BEGIN
 			RAISE invalid_parameter_value USING MESSAGE = 'xpd.track: on_invalid: must be error or reject';
 		ELSIF problem IS NOT NULL THEN
 			RAISE invalid_parameter_value USING MESSAGE = 'xpd.track: ' || problem,
-				DETAIL = format('The call has type %L, items_total %L and currency %L.', type, items_total, currency),
+				DETAIL = concat('The call has type ', quote_nullable(type), ', items_total ', quote_nullable(items_total), ' and currency ', quote_nullable(currency), '.'),
 				HINT = 'With on_invalid => ''reject'', an invalid event goes to xpd.rejected and the transaction continues.';
 		END IF;
 	END IF;
@@ -113,13 +114,21 @@ $$;
 -- order_version describes a row of a table of orders for track_order. The planner inlines this function. A cancelled order
 -- has the total 0, so changes of its amounts are not changes of the version.
 CREATE OR REPLACE FUNCTION xpd.order_version(
-	order_id anyelement, unit_id anycompatible, created_at timestamptz, items_total numeric, currency text,
+	order_id text, unit_id anycompatible, created_at timestamptz, items_total numeric, currency text,
 	is_cancelled boolean DEFAULT false, discounts numeric DEFAULT NULL, properties jsonb DEFAULT NULL
 ) RETURNS jsonb LANGUAGE sql STABLE AS $$
 SELECT pg_catalog.jsonb_build_object(
-	'order_id', order_id::pg_catalog.text, 'unit_id', unit_id::pg_catalog.text, 'occurred_at', created_at,
+	'order_id', order_id, 'unit_id', unit_id::pg_catalog.text, 'occurred_at', created_at,
 	'items_total', CASE WHEN is_cancelled THEN 0 ELSE items_total END, 'discounts', CASE WHEN is_cancelled THEN NULL ELSE discounts END,
 	'currency', pg_catalog.upper(currency COLLATE pg_catalog."C"), 'properties', properties)
+$$;
+
+-- This overload takes an order_id of any type that is not a string.
+CREATE OR REPLACE FUNCTION xpd.order_version(
+	order_id anyelement, unit_id anycompatible, created_at timestamptz, items_total numeric, currency text,
+	is_cancelled boolean DEFAULT false, discounts numeric DEFAULT NULL, properties jsonb DEFAULT NULL
+) RETURNS jsonb LANGUAGE sql STABLE AS $$
+SELECT xpd.order_version(order_id::pg_catalog.text, unit_id, created_at, items_total, currency, is_cancelled, discounts, properties)
 $$;
 
 -- track_order queues the new version of an order if reports would differ. In a trigger, all fields of OLD are null for an
@@ -197,6 +206,42 @@ BEGIN
 		'exposed_at', coalesce(exposed_at, clock_timestamp()))), problem);
 END $$;
 
+CREATE OR REPLACE FUNCTION xpd.alias(
+	unit_type text, from_id text, to_id anycompatible, merged_at timestamptz DEFAULT NULL, on_invalid text DEFAULT 'error'
+) RETURNS void LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	source text COLLATE "C" := from_id;
+	target text COLLATE "C" := to_id::text;
+	problem text COLLATE "C" := CASE
+		WHEN (unit_type COLLATE "C" ~ '^[a-z0-9_-]+$') IS NOT TRUE THEN 'unit_type: must be a name such as user, from a-z, 0-9, _ and -'
+		WHEN source IS NULL OR source = '' THEN 'from_id: is required, but is null or empty'
+		WHEN octet_length(source) > 256 THEN 'from_id: must be at most 256 bytes long'
+		WHEN target IS NULL OR target = '' THEN 'to_id: is required, but is null or empty'
+		WHEN octet_length(target) > 256 THEN 'to_id: must be at most 256 bytes long'
+		WHEN merged_at > clock_timestamp() + interval '5 minutes' THEN 'merged_at: is more than 5 minutes in the future'
+	END;
+BEGIN
+	IF on_invalid COLLATE "C" IS DISTINCT FROM 'reject' THEN
+		IF on_invalid COLLATE "C" IS DISTINCT FROM 'error' THEN
+			RAISE invalid_parameter_value USING MESSAGE = 'xpd.alias: on_invalid: must be error or reject';
+		ELSIF problem IS NOT NULL THEN
+			RAISE invalid_parameter_value USING MESSAGE = 'xpd.alias: ' || problem,
+				HINT = 'With on_invalid => ''reject'', an invalid merge goes to xpd.rejected and the transaction continues.';
+		END IF;
+	END IF;
+	PERFORM xpd.enqueue('alias', jsonb_strip_nulls(jsonb_build_object(
+		'from', jsonb_build_object('type', unit_type, 'id', source), 'to', jsonb_build_object('type', unit_type, 'id', target),
+		'merged_at', coalesce(merged_at, clock_timestamp()))), problem);
+END $$;
+
+-- This overload takes a from_id of any type that is not a string.
+CREATE OR REPLACE FUNCTION xpd.alias(
+	unit_type text, from_id anyelement, to_id anycompatible, merged_at timestamptz DEFAULT NULL, on_invalid text DEFAULT 'error'
+) RETURNS void LANGUAGE sql AS $$
+SELECT xpd.alias(unit_type, from_id::pg_catalog.text, to_id, merged_at, on_invalid)
+$$;
+
+-- Privileges on a cluster.
 REVOKE ALL ON ALL FUNCTIONS IN SCHEMA xpd FROM PUBLIC;
 GRANT USAGE ON SCHEMA xpd TO xpd, pg_database_owner;
 GRANT SELECT, DELETE ON xpd.queue, xpd.rejected TO xpd;

@@ -74,14 +74,20 @@ func (p Primary) Connect(ctx context.Context, database string) (*pgx.Conn, error
 // IsReadableSQL is the condition that the session can read the tables, and can do so safely.
 const IsReadableSQL = `CASE WHEN ` + IsTrustedSQL + ` THEN has_schema_privilege('xpd', 'USAGE') ELSE false END`
 
+// ConflictPrefix starts the reason of a merge that was rejected because of an earlier merge. Such a row is not a mistake of the application.
+const ConflictPrefix = "conflict: "
+
 const (
 	countsSQL = `
 SELECT count(*), min(queued_at), (SELECT count(*) FROM (SELECT FROM xpd.rejected LIMIT 1000000) r)
 FROM (SELECT queued_at FROM xpd.queue ORDER BY xact, seq LIMIT 1000000) q`
 
+	// Conflicts have their own limit, so that they cannot hide the mistakes.
 	reasonsSQL = `
 SELECT reason, count(*), max(rejected_at)
-FROM (SELECT left(reason, 300) AS reason, rejected_at FROM xpd.rejected ORDER BY rejected_at DESC LIMIT 10000) r
+FROM (VALUES (false), (true)) k (is_conflict), LATERAL (
+	SELECT left(reason, 300) AS reason, rejected_at FROM xpd.rejected WHERE starts_with(reason, '` + ConflictPrefix + `') = is_conflict
+	ORDER BY rejected_at DESC LIMIT 10000) r
 GROUP BY 1 ORDER BY 3 DESC LIMIT 10`
 )
 

@@ -23,10 +23,49 @@ const (
 	ApplicationName = "xpd-tracking"
 )
 
-// SchemaSQL creates or updates the objects in the existing schema.
+// SchemaSQL creates or updates the objects in the existing schema. pgctl apply runs the statements as Owner, and again whenever they
+// have changed.
 //
 //go:embed schema.sql
 var SchemaSQL string
+
+// ListFunctions returns the signatures of the functions that SchemaSQL creates, as the type regprocedure prints them.
+func ListFunctions() []string {
+	const (
+		timestamp = "timestamp with time zone"
+		event     = "numeric,text,numeric,double precision,jsonb," + timestamp + "," + timestamp + ",uuid,text)"
+		order     = "anycompatible," + timestamp + ",numeric,text,boolean,numeric,jsonb)"
+		merge     = "anycompatible," + timestamp + ",text)"
+	)
+	return []string{
+		"xpd.enqueue(text,jsonb,text)", "xpd.minor_units(numeric,text)", "xpd.track_order(text,jsonb,jsonb)",
+		"xpd.track(text,text,anycompatible,text," + event, "xpd.track(character,character,anycompatible,anyelement," + event,
+		"xpd.order_version(text," + order, "xpd.order_version(anyelement," + order,
+		"xpd.alias(text,text," + merge, "xpd.alias(text,anyelement," + merge,
+		"xpd.expose(text,text,anycompatible,text[],jsonb," + timestamp + ",text)",
+	}
+}
+
+// StandaloneSQL returns one statement with which a database's owner creates or updates the objects on any server. The statement
+// does nothing if pgctl apply manages the schema.
+func StandaloneSQL() string {
+	objects, _, _ := strings.Cut(SchemaSQL, "-- Privileges on a cluster.")
+	return `-- Printed by xpd sql. This statement creates or updates the schema xpd, with the functions of SQL tracking.
+DO $xpd$ BEGIN
+
+IF EXISTS (SELECT FROM pg_catalog.pg_namespace WHERE nspname = 'xpd' AND pg_catalog.pg_get_userbyid(nspowner) = '` + Owner + `') THEN
+	RAISE NOTICE 'pgctl apply manages the schema xpd in this database, so the schema is unchanged';
+	RETURN;
+ELSIF pg_catalog.to_regnamespace('xpd') IS NULL THEN
+	CREATE SCHEMA xpd;
+ELSIF pg_catalog.to_regprocedure('xpd.enqueue(text,jsonb,text)') IS NULL AND EXISTS (
+	SELECT FROM pg_catalog.pg_depend WHERE refclassid = 'pg_catalog.pg_namespace'::regclass AND refobjid = pg_catalog.to_regnamespace('xpd') AND deptype = 'n'
+) THEN
+	RAISE duplicate_schema USING MESSAGE = 'SQL tracking needs the schema xpd, but the database has another schema of that name: rename or drop that schema';
+END IF;
+
+` + objects + "END $xpd$;\n"
+}
 
 // IsTrustedSQL is the condition that the schema and its tables belong to Owner, so that no application can have attached
 // code to them. No statement may read the tables otherwise, because even planning runs the functions of an index.

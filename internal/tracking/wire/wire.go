@@ -15,7 +15,7 @@ type TrackedDatabase struct {
 	Backlog  int64               `json:"backlog"`           // The committed rows that xpd has not stored yet.
 	Oldest   time.Time           `json:"oldest,omitzero"`   // When the first row of the backlog was queued.
 	Rejected int64               `json:"rejected"`          // The rows in the table xpd.rejected.
-	Reasons  []TrackingRejection `json:"reasons,omitempty"` // Up to 10 reasons among the last 10,000 rejected rows, the latest first.
+	Reasons  []TrackingRejection `json:"reasons,omitempty"` // Up to 10 reasons among the last 10,000 invalid rows and conflicting merges each, the latest first.
 }
 
 // TrackingRejection counts the rows that were rejected for the same reason.

@@ -26,30 +26,35 @@ type trackingState struct {
 	Functions  []string // the signatures of xpd's functions
 	Grantees   []string // the roles that have a privilege on a function
 	Callers    []string // the grantees that can call all functions
-	UsedBy     []string // the application's functions whose source names xpd's functions
+	UsedBy     []string // the application's functions that call xpd's functions
+	Owner      string   // the schema's owner, unless that role is a superuser
 
 	registered []string // all databases of the cluster that have tracking
 }
+
+const functionNamesPattern = "(track|track_order|order_version|expose|alias|enqueue|minor_units)"
 
 const trackingStateSQL = `
 WITH space AS (
 	SELECT * FROM pg_namespace WHERE nspname = 'xpd'
 ), routine AS (
-	SELECT p.* FROM pg_proc p JOIN space ON space.oid = pronamespace WHERE proname IN ('track', 'track_order', 'order_version', 'expose', 'enqueue', 'minor_units')
+	SELECT p.* FROM pg_proc p JOIN space ON space.oid = pronamespace WHERE proname ~ '^` + functionNamesPattern + `$'
 ), granted AS (
 	SELECT grantee, count(*) = (SELECT count(*) FROM routine) AS on_all
 	FROM routine, aclexplode(coalesce(proacl, acldefault('f', proowner))) WHERE grantee <> proowner GROUP BY 1
 )
 SELECT EXISTS (SELECT FROM space), EXISTS (SELECT FROM routine WHERE proname = 'enqueue'), ` + tracking.IsTrustedSQL + `,
-	EXISTS (SELECT FROM space WHERE obj_description(oid, 'pg_namespace') = $1 AND (SELECT count(*) FROM routine) = $2
+	EXISTS (SELECT FROM space WHERE obj_description(oid, 'pg_namespace') = $1 AND ARRAY(SELECT oid::regprocedure::text FROM routine) @> $2
 		AND NOT EXISTS (SELECT FROM granted WHERE grantee = 0) AND has_database_privilege('xpd', current_database(), 'CONNECT')
 		AND has_schema_privilege('xpd', oid, 'USAGE')),
 	ARRAY(SELECT oid::regprocedure::text FROM routine),
 	ARRAY(SELECT pg_get_userbyid(grantee)::text FROM granted WHERE grantee <> 0 ORDER BY 1),
 	ARRAY(SELECT pg_get_userbyid(grantee)::text FROM granted, space WHERE grantee <> 0 AND on_all AND has_schema_privilege(grantee, space.oid, 'USAGE')),
 	ARRAY(SELECT oid::regproc::text FROM pg_proc WHERE oid >= 16384 AND pronamespace NOT IN (SELECT oid FROM space)
-		AND prosrc ~* (CASE WHEN proconfig::text ~ 'search_path=[^=]*\mxpd\M' THEN '\m' ELSE '\mxpd"?\."?' END
-			|| '(track|track_order|order_version|expose|enqueue|minor_units)"?\s*\(') ORDER BY 1)`
+		AND (oid IN (SELECT objid FROM pg_depend, routine WHERE classid = 'pg_proc'::regclass AND refclassid = classid AND refobjid = routine.oid)
+			OR prosrc ~* (CASE WHEN proconfig::text ~ 'search_path=[^=]*\mxpd\M' THEN '\m' ELSE '\mxpd"?\."?' END
+				|| '` + functionNamesPattern + `"?\s*\(')) ORDER BY 1),
+	coalesce((SELECT rolname::text FROM space JOIN pg_roles r ON r.oid = nspowner WHERE NOT rolsuper), '')`
 
 // describeTrackingSchema returns the comment of the schema, which identifies the version of the objects.
 func describeTrackingSchema() string {
@@ -57,8 +62,8 @@ func describeTrackingSchema() string {
 }
 
 func readTracking(ctx context.Context, conn *pgx.Conn) (s trackingState, err error) {
-	err = conn.QueryRow(ctx, trackingStateSQL, describeTrackingSchema(), strings.Count(tracking.SchemaSQL, "CREATE OR REPLACE FUNCTION")).
-		Scan(&s.HasSchema, &s.HasObjects, &s.IsTrusted, &s.IsCurrent, &s.Functions, &s.Grantees, &s.Callers, &s.UsedBy)
+	err = conn.QueryRow(ctx, trackingStateSQL, describeTrackingSchema(), tracking.ListFunctions()).
+		Scan(&s.HasSchema, &s.HasObjects, &s.IsTrusted, &s.IsCurrent, &s.Functions, &s.Grantees, &s.Callers, &s.UsedBy, &s.Owner)
 	if err != nil {
 		return s, fmt.Errorf("inspect the schema xpd: %w", err)
 	}
@@ -66,24 +71,29 @@ func readTracking(ctx context.Context, conn *pgx.Conn) (s trackingState, err err
 	return s, err
 }
 
-// dropSQL drops only xpd's objects, and fails if the schema has other objects or if other objects depend on xpd's objects.
-func (s trackingState) dropSQL() string {
-	return "DROP FUNCTION " + strings.Join(s.Functions, ", ") + "; DROP TABLE xpd.queue, xpd.rejected; DROP SEQUENCE xpd.queue_seq; DROP SCHEMA xpd"
+// dropSchemaSQL drops only the given functions and xpd's tables. It fails if the schema has other objects, or if other objects depend on these.
+func dropSchemaSQL(functions []string) string {
+	sql := "DROP TABLE xpd.queue, xpd.rejected; DROP SEQUENCE xpd.queue_seq; DROP SCHEMA xpd;"
+	if len(functions) == 0 {
+		return sql
+	}
+	return "DROP FUNCTION " + strings.Join(functions, ", ") + ";" + sql
 }
 
 const createSchemaSQL = "CREATE SCHEMA xpd AUTHORIZATION " + tracking.Owner + ";"
 
-// recreateSchemaSQL replaces the schema with a schema of xpd's owner. Only xpd.minor_units stays, because views and generated
-// columns can depend on that function. tracking.SchemaSQL then replaces the function's definition.
+// recreateSchemaSQL replaces the schema with a schema of xpd's owner. The functions stay, because the application's functions and
+// views depend on them, and tracking.SchemaSQL must then replace their definitions. A function with any other signature is dropped,
+// because the earlier owner's code would get the new owner's rights.
 func (s trackingState) recreateSchemaSQL() string {
-	const kept = "minor_units(numeric,text)"
-	others := subtract(s.Functions, []string{"xpd." + kept})
-	if len(others) == len(s.Functions) {
-		return s.dropSQL() + ";" + createSchemaSQL
+	unknown := subtract(s.Functions, tracking.ListFunctions())
+	var moveOut, moveBack strings.Builder
+	for _, function := range subtract(s.Functions, unknown) {
+		function = strings.TrimPrefix(function, "xpd.")
+		fmt.Fprintf(&moveOut, "ALTER FUNCTION xpd.%s SET SCHEMA xpd_repair;", function)
+		fmt.Fprintf(&moveBack, "ALTER FUNCTION xpd_repair.%s SET SCHEMA xpd; ALTER FUNCTION xpd.%[1]s OWNER TO %s;", function, tracking.Owner)
 	}
-	s.Functions = others
-	return fmt.Sprintf(`CREATE SCHEMA xpd_repair; ALTER FUNCTION xpd.%[1]s SET SCHEMA xpd_repair; %[2]s; %[3]s
-		ALTER FUNCTION xpd_repair.%[1]s SET SCHEMA xpd; ALTER FUNCTION xpd.%[1]s OWNER TO %[4]s; DROP SCHEMA xpd_repair;`, kept, s.dropSQL(), createSchemaSQL, tracking.Owner)
+	return "CREATE SCHEMA xpd_repair;" + moveOut.String() + dropSchemaSQL(unknown) + createSchemaSQL + moveBack.String() + "DROP SCHEMA xpd_repair;"
 }
 
 // trackingSession reconciles the tracking of one database.
@@ -151,6 +161,9 @@ func (t *trackingSession) installObjects(ctx context.Context) (err error) {
 	case t.have.IsTrusted:
 		err = t.execute(ctx, step{t.at, spec.Alter, t.object, "tracking, update the functions and their privileges", sql})
 	case t.have.HasObjects:
+		if owner := t.have.Owner; owner != "" && !slices.Contains(t.want.Tracking.Roles, owner) {
+			t.warn(t.at.Child("roles"), "%s owns the schema xpd now, and its calls will fail unless it is one of these roles or their member, also in a trigger", owner)
+		}
 		sql = t.have.recreateSchemaSQL() + sql
 		err = t.keepRows(ctx, step{t.at, spec.Alter, t.object, "tracking, create the schema xpd again for the owner " + tracking.Owner + ", and keep its rows", sql})
 	case t.have.HasSchema:
@@ -227,7 +240,7 @@ func (t *trackingSession) grantCalls(ctx context.Context) error {
 		steps = append(steps, step{at, spec.Alter, t.object, "tracking, allow calls by " + role, sql})
 	}
 	for _, role := range subtract(t.have.Grantees, want) {
-		t.warn(at, "every call of xpd.track or xpd.expose by %s will fail and abort its transaction, also in a trigger", role)
+		t.warn(at, "every call of xpd's functions by %s will fail and abort its transaction, also in a trigger", role)
 		sql := fmt.Sprintf("REVOKE ALL ON SCHEMA xpd FROM %s; REVOKE ALL ON ALL FUNCTIONS IN SCHEMA xpd FROM %[1]s", quoteName(role))
 		steps = append(steps, step{at, spec.Alter, t.object, "tracking, refuse calls by " + role, sql})
 	}
@@ -277,8 +290,8 @@ func (t *trackingSession) remove(ctx context.Context) error {
 		return errorAt(t.at, "xpd.queue has %s that xpd has not recorded yet: remove the calls from the application, and try again; "+
 			"to discard the rows, run TRUNCATE xpd.queue with pgctl psql", words.CountNoun(queued, "row"))
 	}
-	t.warn(t.at, "every later call of xpd.track or xpd.expose in %s will fail and abort its transaction: remove the calls from the application first", t.name)
-	if err := t.execute(ctx, step{t.at, spec.Drop, "tracking", "in " + t.object + ", with the schema xpd and its rows", t.have.dropSQL()}); err != nil {
+	t.warn(t.at, "every later call of xpd's functions in %s will fail and abort its transaction: remove the calls from the application first", t.name)
+	if err := t.execute(ctx, step{t.at, spec.Drop, "tracking", "in " + t.object + ", with the schema xpd and its rows", dropSchemaSQL(t.have.Functions)}); err != nil {
 		return err
 	}
 	return t.unregister(ctx, t.name)

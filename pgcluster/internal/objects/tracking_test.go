@@ -127,6 +127,35 @@ func TestTracking_survivesDumps(t *testing.T) {
 	f.expectPlan(`{databases: {copy: {tracking: {roles: [shop]}}}}`, "xpd will record the 4 rows")
 }
 
+func TestTracking_takesOverStandaloneSchema(t *testing.T) {
+	t.Parallel()
+	f := startServer(t)
+	f.exec("", "CREATE ROLE xpd LOGIN")
+	f.apply(`{roles: {shop: {login: true}, web: {}}, databases: {shop: {owner: shop}}}`)
+	const asOwner, call = "SET SESSION AUTHORIZATION shop; SET search_path = public;", "SELECT xpd.alias('user', 'a', 1), sign_up(1), version_of(1);"
+	f.exec("shop", asOwner+"CREATE SCHEMA xpd; CREATE TABLE xpd.mine ()")
+	f.expectSQLError("shop", tracking.StandaloneSQL(), "another schema of that name")
+	f.exec("shop", asOwner+"DROP SCHEMA xpd CASCADE;"+tracking.StandaloneSQL()+`
+		CREATE FUNCTION sign_up(id int) RETURNS uuid LANGUAGE sql RETURN xpd.track('sign_up', 'user', id);
+		CREATE FUNCTION version_of(id int) RETURNS jsonb LANGUAGE sql RETURN xpd.order_version(id, id, now(), 1, 'EUR');`+call+tracking.StandaloneSQL()+`
+		CREATE FUNCTION xpd.track(int) RETURNS int LANGUAGE sql SECURITY DEFINER RETURN 1`)
+
+	f.expectPlan(trackedShop, "xpd will record the 2 rows")
+	f.expectPlan(`{databases: {shop: {tracking: {roles: [web]}}}}`, "shop owns the schema xpd now")
+	f.apply(trackedShop)
+	f.exec("shop", asOwner+tracking.StandaloneSQL()+call)
+	f.assert("shop", tracking.IsTrustedSQL, "(SELECT count(*) FROM xpd.queue) = 4", fmt.Sprintf(`(SELECT count(*) = %d AND bool_and(proowner = 'xpd_tracking'::regrole)
+		FROM pg_proc WHERE pronamespace = 'xpd'::regnamespace)`, len(tracking.ListFunctions())))
+
+	// The schema of an earlier release lacks a function, and the application depends on the others.
+	f.exec("shop", "DROP FUNCTION xpd.alias(text, text, anycompatible, timestamptz, text)")
+	f.apply(trackedShop)
+	f.exec("shop", asOwner+call)
+	f.reloadShop("-U", "shop", "--no-owner", "--no-acl")
+	f.apply(trackedShop)
+	f.exec("shop", asOwner+call)
+}
+
 func TestTracking_warnsAboutPublicationOfAllTables(t *testing.T) {
 	t.Parallel()
 	f := startServer(t)
@@ -148,6 +177,8 @@ func TestTracking_warnsBeforeRemoval(t *testing.T) {
 	f.exec("shop", `CREATE FUNCTION public.visit() RETURNS uuid LANGUAGE sql AS $$ SELECT xpd.track('view', 'user', 1) $$; SELECT public.visit()`)
 	f.expectPlan(absent, "would fail: public.visit")
 	f.exec("shop", `CREATE OR REPLACE FUNCTION public.visit() RETURNS uuid LANGUAGE sql SET search_path = public, xpd AS $$ SELECT track('view', 'user', 1) $$`)
+	f.expectPlan(absent, "would fail: public.visit")
+	f.exec("shop", `CREATE OR REPLACE FUNCTION public.visit() RETURNS uuid LANGUAGE sql RETURN xpd.track('view', 'user', 1)`)
 	f.expectPlan(absent, "would fail: public.visit")
 	f.exec("shop", "DROP FUNCTION public.visit")
 	f.expectPlan(absent, "has 1 row that xpd has not recorded")
