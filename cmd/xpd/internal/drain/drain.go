@@ -1,4 +1,4 @@
-// Package drain stores the events and exposures that applications have queued with xpd.track and xpd.expose.
+// Package drain stores the events, orders, exposures and merges that applications have queued with the functions of the schema xpd.
 // docs/internals/decisions/sql-tracking.md explains the design.
 package drain
 
@@ -8,6 +8,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -21,6 +22,7 @@ type Store interface {
 	Record(ctx context.Context, events []experiment.Event) ([]experiment.EventResult, error)
 	RecordOrderVersions(ctx context.Context, versions []experiment.OrderVersion) (reusedIDs []string, err error)
 	Expose(ctx context.Context, u experiment.Unit, requests []experiment.ExposureRequest) ([]experiment.ExposureResult, error)
+	AliasAt(ctx context.Context, from, to experiment.Unit, at time.Time) error
 }
 
 // Options configures a Drainer.

@@ -122,6 +122,7 @@ func TestHealth_listFindings(t *testing.T) {
 	t.Parallel()
 	now := time.Now()
 	backlog := wire.TrackedDatabase{Backlog: 5}
+	conflict := wire.TrackingRejection{Reason: tracking.ConflictPrefix + "shared device", Latest: now}
 	rejectedAgo := func(d time.Duration) wire.TrackedDatabase {
 		return wire.TrackedDatabase{Rejected: 1, Reasons: []wire.TrackingRejection{{Latest: now.Add(-d)}}}
 	}
@@ -129,14 +130,16 @@ func TestHealth_listFindings(t *testing.T) {
 		health health
 		want   string
 	}{
-		"reused ID":       {health{caughtUpAt: now, reusedAt: now.Add(-time.Hour)}, "XPD-D117 warning"},
-		"busy":            {health{status: backlog, caughtUpAt: now.Add(-time.Second), lastError: ""}, ""},
-		"one failure":     {health{status: backlog, caughtUpAt: now.Add(-time.Second), lastError: "error"}, ""},
-		"failing":         {health{status: backlog, caughtUpAt: now.Add(-20 * time.Second), lastError: "error"}, "XPD-D110 warning"},
-		"behind":          {health{status: backlog, caughtUpAt: now.Add(-2 * time.Minute), lastError: ""}, "XPD-D110 warning"},
-		"far behind":      {health{status: backlog, caughtUpAt: now.Add(-2 * time.Hour), lastError: ""}, "XPD-D110 critical"},
-		"rejected":        {health{status: rejectedAgo(time.Hour), caughtUpAt: now, lastError: ""}, "XPD-D111 warning"},
-		"rejected before": {health{status: rejectedAgo(48 * time.Hour), caughtUpAt: now, lastError: ""}, ""},
+		"reused ID":               {health{caughtUpAt: now, reusedAt: now.Add(-time.Hour)}, "XPD-D117 warning"},
+		"busy":                    {health{status: backlog, caughtUpAt: now.Add(-time.Second), lastError: ""}, ""},
+		"one failure":             {health{status: backlog, caughtUpAt: now.Add(-time.Second), lastError: "error"}, ""},
+		"failing":                 {health{status: backlog, caughtUpAt: now.Add(-20 * time.Second), lastError: "error"}, "XPD-D110 warning"},
+		"behind":                  {health{status: backlog, caughtUpAt: now.Add(-2 * time.Minute), lastError: ""}, "XPD-D110 warning"},
+		"far behind":              {health{status: backlog, caughtUpAt: now.Add(-2 * time.Hour), lastError: ""}, "XPD-D110 critical"},
+		"rejected":                {health{status: rejectedAgo(time.Hour), caughtUpAt: now, lastError: ""}, "XPD-D111 warning"},
+		"conflict":                {health{status: wire.TrackedDatabase{Rejected: 1, Reasons: []wire.TrackingRejection{conflict}}, caughtUpAt: now}, ""},
+		"rejected, then conflict": {health{status: wire.TrackedDatabase{Rejected: 2, Reasons: []wire.TrackingRejection{conflict, {Latest: now}}}, caughtUpAt: now}, "XPD-D111 warning"},
+		"rejected before":         {health{status: rejectedAgo(48 * time.Hour), caughtUpAt: now, lastError: ""}, ""},
 	} {
 		got := ""
 		for _, f := range c.health.listFindings("shop", now) {

@@ -24,7 +24,7 @@ func TestTrack_takesOrdinaryTypes(t *testing.T) {
 		SELECT xpd.track('purchase', 'user', 2, order_id => 'A-1', items_total => 500, discounts => 20::bigint, currency => 'JPY');
 		SELECT xpd.track(type => 'purchase', unit_type => 'user', unit_id => '`+id+`'::uuid, order_id => '`+id+`'::uuid, items_total => 3, currency => 'EUR');
 		SELECT xpd.track(type => 'purchase', unit_type => 'user', unit_id => 'b', order_id => 'B'::varchar, items_total => 4, currency => 'EUR');
-		SELECT xpd.track('purchase', 'user', 'c', order_id => NULL, items_total => 5, currency => 'EUR');
+		SELECT xpd.track('purchase', 'user', 'c', order_id => NULL, items_total => 5, currency => 'eur');
 		SELECT xpd.track('view', 'user', 'eva'), xpd.track('view'::varchar, 'user'::varchar, 'eva'::varchar, order_id => NULL), xpd.track(type => 'view', unit_type => 'user', unit_id => 'eva');
 		SELECT xpd.track('rate', 'user', 9::bigint, id => '`+id+`', value => 4.5, properties => '{"gift": true, "cart": [1]}', occurred_at => '2024-01-02 03:04:05Z')
 		FROM generate_series(1, 2)`)
@@ -53,6 +53,28 @@ func TestTrack_takesOrdinaryTypes(t *testing.T) {
 	testkit.NoError(f.t, rows.Err())
 }
 
+func TestFunctions_takeIDsOfAnyType(t *testing.T) {
+	t.Parallel()
+	f := startFixture(t, "")
+	conn := f.connect("shop")
+	f.exec("shop", "CREATE TYPE label AS ENUM ('7'); CREATE DOMAIN code AS varchar(9)")
+	const id = "0b9f6c1e-52d4-4c0a-9f3b-6a1d2e7c8f90"
+	ids := []string{"'7'", "7", "7::bigint", "7::numeric", "'7'::text", "'7'::varchar", "'7'::char(3)", `'7' COLLATE "POSIX"`, "'7'::label", "'7'::code", "'" + id + "'::uuid"}
+	for _, first := range ids {
+		for _, second := range ids {
+			_, err := conn.Exec(t.Context(), fmt.Sprintf(`SELECT xpd.alias('user', %s, %s), xpd.track('purchase', 'user', %[2]s, %[1]s, 1, 'eur'),
+				xpd.track_order('user', NULL, xpd.order_version(%[1]s, %[2]s, now(), 1, 'eur'))`, first, second))
+			if err != nil {
+				t.Errorf("the IDs %s and %s: %v", first, second, err)
+			}
+		}
+	}
+	// Drivers send strings as parameters without a type.
+	_, err := conn.Exec(t.Context(), "SELECT xpd.alias($1, $2, $3), xpd.order_version($4, $5, now(), 1, $6)", "user", "7", "7", "A-1", "7", "EUR")
+	testkit.NoError(t, err)
+	f.expect("shop", `SELECT DISTINCT unnest(ARRAY[data #>> '{from,id}', data #>> '{to,id}', data #>> '{unit,id}', data ->> 'order_id', data ->> 'currency']) FROM xpd.queue`, id+" | 7 | EUR")
+}
+
 func TestTrack_failsOrRejects(t *testing.T) {
 	t.Parallel()
 	f := startFixture(t, "")
@@ -69,6 +91,11 @@ func TestTrack_failsOrRejects(t *testing.T) {
 		"track('purchase', 'user', 1, currency => 'EUR', items_total => 20.00": "xpd.minor_units",
 		"track('purchase', 'user', 1, currency => 'EUR', items_total => 'NaN'": "items_total: must be",
 		"track('purchase', 'user', 1, currency => 'EUR', items_total => 1, discounts => xpd.minor_units(0.005, 'EUR')": "discounts: must be",
+		"alias('user', NULL, 1":                                         "from_id: is required",
+		"alias('user', 1, ''":                                           "to_id: is required",
+		"alias('User', 'a', 1":                                          "unit_type: must be",
+		"alias('user', repeat('a', 257), 1":                             "from_id: must be at most",
+		"alias('user', 'a', 1, merged_at => 'infinity'":                 "merged_at: is more",
 		"expose('banner', 'user', NULL::bigint":                         "unit_id: is required",
 		"expose(unit_type => 'user', unit_id => 1":                      "experiment: give",
 		"expose(unit_type => 'user', unit_id => 1, experiments => '{}'": "experiment: must be",

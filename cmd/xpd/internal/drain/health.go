@@ -10,6 +10,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promauto"
 
 	"github.com/xpd-platform/xpd/internal/finding"
+	"github.com/xpd-platform/xpd/internal/tracking"
 	"github.com/xpd-platform/xpd/internal/tracking/wire"
 	"github.com/xpd-platform/xpd/internal/words"
 )
@@ -103,10 +104,12 @@ func (h health) listFindings(database string, now time.Time) []finding.Finding {
 			Do: "run pgctl top to find the bottleneck, or record fewer events; the table xpd.queue grows until xpd catches up",
 		})
 	}
-	if reasons := h.status.Reasons; len(reasons) > 0 && now.Sub(reasons[0].Latest) < reportRejectionFor {
+	// Conflicting merges are ordinary on shared devices, and nobody can correct them.
+	reasons := slices.DeleteFunc(slices.Clone(h.status.Reasons), func(r wire.TrackingRejection) bool { return strings.HasPrefix(r.Reason, tracking.ConflictPrefix) })
+	if len(reasons) > 0 && now.Sub(reasons[0].Latest) < reportRejectionFor {
 		findings = append(findings, finding.Finding{
 			Code: codeRejected, Severity: finding.SeverityWarning,
-			Problem: fmt.Sprintf("the database %s has %s from xpd.track or xpd.expose, most recently for the reason %q",
+			Problem: fmt.Sprintf("the database %s has %s from SQL tracking, and the latest invalid row has the reason %q",
 				database, words.CountNoun(h.status.Rejected, "rejected row"), reasons[0].Reason),
 			Do: "read the table xpd.rejected in that database and correct the calls; then queue the rows again or delete them",
 		})

@@ -84,7 +84,7 @@ func (q *queue) close(ctx context.Context) {
 // readSQL returns up to $5 rows after the key ($2, $3), from the transactions in $1 and from all transactions since $4. Each
 // index scan starts exactly at its first row.
 const (
-	rowColumnsSQL = `SELECT ctid, xact, seq, queued_in <> current_database(), CASE WHEN kind IN ('event', 'order', 'exposure') THEN kind ELSE '' END,
+	rowColumnsSQL = `SELECT ctid, xact, seq, queued_in <> current_database(), CASE WHEN kind IN ('event', 'order', 'exposure', 'alias') THEN kind ELSE '' END,
 		CASE WHEN octet_length(data::text) <= $6 THEN data END FROM xpd.queue`
 	readSQL = `
 SELECT q.* FROM unnest($1::bigint[]) late, LATERAL (` + rowColumnsSQL + `
@@ -136,6 +136,8 @@ func isUntranslatable(err error) bool {
 // A later commit on the same server is the proof. The pool may have made that commit on a new primary, or after a crash. In the
 // first case the start times differ, and in the second case the session has ended.
 func (q *queue) confirmReplication(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
+	defer cancel()
 	var startedAt time.Time
 	err := q.primary.DB.Do(ctx, func(ctx context.Context, c *pgx.Conn) error {
 		return c.QueryRow(ctx, "SELECT pg_postmaster_start_time() FROM pg_logical_emit_message(true, 'xpd', '')").Scan(&startedAt)
@@ -163,13 +165,21 @@ WITH removed AS (
 )
 SELECT count(*) FROM removed`
 
+// reopenIfEnded replaces the session if the server has ended it, which happens if storing the rows takes long.
+func (q *queue) reopenIfEnded(ctx context.Context) (err error) {
+	if q.conn.Ping(ctx) != nil {
+		q.close(ctx)
+		_, err = q.open(ctx)
+	}
+	return err
+}
+
 // remove deletes the rows, and moves the rejected rows among them to xpd.rejected.
 func (q *queue) remove(ctx context.Context, batch []row) error {
-	if q.conn.Ping(ctx) != nil { // The server ends the session if storing the rows takes long.
-		q.close(ctx)
-		if _, err := q.open(ctx); err != nil {
-			return err
-		}
+	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
+	defer cancel()
+	if err := q.reopenIfEnded(ctx); err != nil {
+		return err
 	}
 	locations, keys, reasons := make([]pgtype.TID, len(batch)), make([]string, len(batch)), map[string]string{}
 	for i, r := range batch {
@@ -187,6 +197,35 @@ func (q *queue) remove(ctx context.Context, batch []row) error {
 		return errors.New("another session has changed the rows of xpd.queue")
 	}
 	return nil
+}
+
+// Earlier releases move the rows of xpd.alias to xpd.rejected, with this reason.
+const isPostponedSQL = `kind = 'alias' AND reason = 'kind: must be event, order or exposure'`
+
+// readPostponed returns the first merges that a node of an earlier release has rejected because it did not know their kind.
+func (q *queue) readPostponed(ctx context.Context) ([]row, error) {
+	const sql = `SELECT ctid, 0::bigint, seq, false, kind, data FROM xpd.rejected WHERE ` + isPostponedSQL + ` ORDER BY seq LIMIT $1`
+	rows, _ := q.conn.Query(ctx, sql, batchRows) // CollectRows returns the error.
+	return pgx.CollectRows(rows, pgx.RowToStructByPos[row])
+}
+
+// removePostponed deletes rows of readPostponed, and gives the rejected rows among them their real reason.
+func (q *queue) removePostponed(ctx context.Context, batch []row) error {
+	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
+	defer cancel()
+	if err := q.reopenIfEnded(ctx); err != nil {
+		return err
+	}
+	const sql = `
+WITH removed AS (DELETE FROM xpd.rejected WHERE ` + isPostponedSQL + ` AND seq = ANY ($1) RETURNING seq, kind, data)
+INSERT INTO xpd.rejected SELECT clock_timestamp(), seq, kind, reason, data
+FROM removed JOIN unnest($1::bigint[], $2::text[]) r (seq, reason) USING (seq) WHERE reason <> ''`
+	seqs, reasons := make([]int64, len(batch)), make([]string, len(batch))
+	for i, r := range batch {
+		seqs[i], reasons[i] = r.Seq, r.rejectedReason
+	}
+	_, err := q.conn.Exec(ctx, sql, seqs, reasons)
+	return err
 }
 
 // expireRejected deletes some of the rows that were rejected more than 30 days ago.

@@ -18,16 +18,11 @@ import (
 	"github.com/xpd-platform/xpd/internal/problem"
 )
 
-// parallelExposures is the number of exposures that are stored concurrently, and so can share a commit.
-const parallelExposures = 250
+// parallelRows is the number of exposures or merges that are stored concurrently, and so can share a commit.
+const parallelRows = 250
 
 // storeRows stores the valid rows durably, and marks the other rows as rejected.
 func (w *worker) storeRows(ctx context.Context, batch []row) error {
-	var events []experiment.Event
-	var orders []experiment.OrderVersion
-	var g errgroup.Group
-	g.SetLimit(parallelExposures)
-	now, ignored := time.Now(), 0
 	for i := range batch {
 		switch r := &batch[i]; {
 		case r.rejectedReason != "":
@@ -35,6 +30,27 @@ func (w *worker) storeRows(ctx context.Context, batch []row) error {
 			r.reject(errors.New("the row was queued while the database had another name, so it may be test data"))
 		case r.Data == nil:
 			r.reject(fmt.Errorf("the row has more than %d bytes", maxRowBytes))
+		}
+	}
+	// Merges come first, because an exposure can need the assignment of a merged ID.
+	if err := w.storeMerges(ctx, batch); err != nil {
+		return err
+	}
+	return w.storeActions(ctx, batch)
+}
+
+// storeActions stores the events, orders and exposures among the rows that are not rejected.
+func (w *worker) storeActions(ctx context.Context, batch []row) error {
+	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
+	defer cancel()
+	var events []experiment.Event
+	var orders []experiment.OrderVersion
+	var g errgroup.Group
+	g.SetLimit(parallelRows)
+	now, ignored := time.Now(), 0
+	for i := range batch {
+		switch r := &batch[i]; {
+		case r.rejectedReason != "" || r.Kind == "alias":
 		case r.Kind == "exposure":
 			g.Go(func() error {
 				return panics.Catch(ctx, "task tracking", func() error { return w.storeExposures(ctx, r, now) })
@@ -52,7 +68,7 @@ func (w *worker) storeRows(ctx context.Context, batch []row) error {
 				orders, ignored = append(orders, v), ignored+len(warnings)
 			}
 		default:
-			r.reject(errors.New("kind: must be event, order or exposure"))
+			r.reject(errors.New("kind: must be event, order, exposure or alias"))
 		}
 	}
 	_, eventsErr := w.drainer.Store.Record(lostwrites.WithSQLOrigin(ctx), events)

@@ -15,7 +15,7 @@ import (
 const (
 	pollInterval = 500 * time.Millisecond
 	maxBackoff   = 5 * time.Second
-	batchTimeout = 30 * time.Second
+	stepTimeout  = 30 * time.Second
 
 	// Measuring the backlog visits dead rows too, so the pause between measurements grows with their duration.
 	measureInterval    = 5 * time.Second
@@ -29,6 +29,7 @@ type worker struct {
 
 	drained     snapshot // The rows of the transactions that had ended in this snapshot are stored. The zero value covers no row.
 	mustRescan  bool     // The queue may have rows that drained covers, as after a restore of the table.
+	hasResumed  bool     // The merges that earlier releases have rejected are stored.
 	nextMeasure time.Time
 	health      health
 }
@@ -48,7 +49,7 @@ func (w *worker) run(ctx context.Context) {
 			failures = 0
 		} else {
 			w.queue.close(ctx)
-			failures, w.mustRescan = failures+1, true // The next session may reach another database of the same name.
+			failures, w.mustRescan, w.hasResumed = failures+1, true, false // The next session may reach another database of the same name.
 			pause = backoff.Delay(failures, pollInterval, maxBackoff)
 		}
 		select {
@@ -67,6 +68,12 @@ func (w *worker) drainRound(ctx context.Context) error {
 	start, err := w.queue.open(ctx)
 	if err != nil {
 		return err
+	}
+	if !w.hasResumed {
+		if err := w.storePostponedMerges(ctx); err != nil {
+			return fmt.Errorf("store the merges that an earlier release has rejected: %w", err)
+		}
+		w.hasResumed = true
 	}
 	// A transaction that is still running is left to a later round, because it may have many invisible rows.
 	skipped := snapshot{w.drained.next, slices.DeleteFunc(slices.Clone(w.drained.running), func(xact int64) bool { return slices.Contains(start.running, xact) })}
@@ -96,8 +103,6 @@ func (w *worker) drainBatch(ctx context.Context, skipped snapshot, after row) ([
 	if err != nil || len(batch) == 0 {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, batchTimeout)
-	defer cancel()
 	if err := w.queue.confirmReplication(ctx); err != nil {
 		return nil, err
 	}
