@@ -56,7 +56,7 @@ func navSections() []navSection {
 			{"setup", "SDK set-up", readers, "sdks/setup.md", nil},
 			{"upload", "Upload data", []access.Role{access.RoleIngest, access.RoleExperimenter}, "experiments/console-forms.md#uploading-files", nil},
 			{"feeds", "Feeds", operators, "data/feeds.md", nil},
-			{"tracking", "SQL tracking", operators, "sdks/sql.md", nil},
+			{"tracking", "SQL tracking", operators, "operations/sql-tracking.md", nil},
 			{"sinks", "Sinks", operators, "data/sinks.md", nil},
 			{"models", "Recommendation models", readers, "experiments/recommendations.md", nil},
 			{"leases", "SDK leases", readers, "sdks/local-evaluation.md", nil},

@@ -168,7 +168,7 @@ func newCreatedMeanwhileError(name string) error {
 const unloggedWarning = "backups and standbys do not have the rows of unlogged tables, so these tables are restored empty: "
 
 const trackingWarning = "this database uses SQL tracking, and a restore does not change the recorded events: if tracked orders change, " +
-	"reports are wrong until you correct them as docs/sdks/sql.md describes under \"Copies and restores\""
+	"reports are wrong until you correct them as docs/operations/sql-tracking.md describes under \"Copies and restores\""
 
 const generatedWarning = "generated columns are computed again, so these columns change if their functions were replaced after the rows were written: "
 

@@ -320,9 +320,33 @@ func TestTrackOrder_sendsOrdersAgain(t *testing.T) {
 
 // readResendStatement returns the manual's statement that sends all orders again.
 func (s *shop) readResendStatement() string {
+	return s.findInManual(`SELECT count\(xpd.track_order\('user', NULL,[^;]+`)
+}
+
+func (s *shop) findInManual(pattern string) string {
 	text, err := os.ReadFile("../../../../docs/sdks/sql.md")
 	testkit.NoError(s.t, err)
-	return regexp.MustCompile(`SELECT count\(xpd.track_order\('user', NULL,[^;]+`).FindString(string(text))
+	found := regexp.MustCompile(pattern).FindString(string(text))
+	if found == "" {
+		s.t.Fatalf("docs/sdks/sql.md has no match for %s", pattern)
+	}
+	return found
+}
+
+func TestTrackOrder_countsCartsAndRefundsOfTheManual(t *testing.T) {
+	t.Parallel()
+	s := startShop(t)
+	s.createTrigger()
+	s.change("ALTER TABLE orders ADD placed_at timestamptz; CREATE OR REPLACE FUNCTION version_of_order(o orders) RETURNS jsonb LANGUAGE sql STABLE " +
+		s.findInManual(`RETURN xpd.order_version\(o.id, o.user_id, o.placed_at[^;]+`))
+	s.change("INSERT INTO orders (user_id, currency, created_at) VALUES (NULL, 'eur', now() - interval '1 day'); UPDATE orders SET total = 70, user_id = 1")
+	s.expect("shop", "SELECT kind FROM xpd.queue UNION ALL SELECT reason FROM xpd.rejected", "")
+	s.change("UPDATE orders SET placed_at = now(), user_id = 2")
+	s.change(s.findInManual(`SELECT xpd.track\('purchase'[^;]+`))
+	s.drain()
+	if got := s.sumOrders("e"); got != "map[2:[1 5000]]" {
+		t.Errorf("got %s, want one order with its total minus the refund", got)
+	}
 }
 
 func TestTrackOrder_sendingAgainKeepsConcurrentChanges(t *testing.T) {
