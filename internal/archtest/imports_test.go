@@ -27,7 +27,7 @@ var dependencyOrder = []string{
 
 // purePackages lists the domain packages. They may import each other, gonum, and standard packages without side effects.
 var purePackages = []string{
-	"experiment", "experiment/flags", "experiment/internal/bucketing", "experiment/internal/clientinput", "experiment/internal/impact", "experiment/internal/promotion", "experiment/wire", "failover", "failover/explain", "failover/wire", "internal/applyplan", "internal/backoff", "internal/connbudget", "internal/eventfields", "internal/finding", "internal/numbering", "internal/property", "internal/student", "internal/threeway", "internal/words", "notify", "pgcluster", "pipeline", "stats", "stats/figure",
+	"experiment", "experiment/flags", "experiment/internal/bucketing", "experiment/internal/clientinput", "experiment/internal/impact", "experiment/internal/promotion", "experiment/wire", "failover", "failover/explain", "failover/wire", "internal/applyplan", "internal/backoff", "internal/connbudget", "internal/eventfields", "internal/finding", "internal/numbering", "internal/ownlayer", "internal/property", "internal/student", "internal/threeway", "internal/words", "notify", "pgcluster", "pipeline", "stats", "stats/figure",
 	"tuning", "tuning/activity", "tuning/checks", "tuning/internal/redundant", "tuning/queries", "simulation/oracle", "simulation/world",
 	"report/content", "report/internal/analysis", "report/internal/power", "report/internal/refresh", "report/internal/regression", "report/internal/robust", "internal/runplan", "internal/sheet", "recommend",
 	"feed/wire", "recommend/wire", "pgcluster/spec",
@@ -178,7 +178,8 @@ func checkImport(from, imp string) string {
 
 // dependencyRank returns the index in dependencyOrder of a package's top-level directory, or -1 if it is not listed.
 func dependencyRank(dir string) int {
-	if dir == "internal/applyplan" || dir == "internal/eventfields" || dir == "internal/lostwrites/late" { // These packages belong to experiment, but later directories import them too.
+	// These packages belong to experiment, but later directories import them too.
+	if slices.Contains([]string{"internal/applyplan", "internal/eventfields", "internal/lostwrites/late", "internal/ownlayer"}, dir) {
 		dir = "experiment"
 	}
 	if dir == "internal/definitions" { // Both the console and the command export definitions through the client.
