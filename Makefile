@@ -95,6 +95,17 @@ image: ## with Docker: build the container images xpd and xpd-edge; options: TAG
 run: deps build ## run a three-node cluster on loopback, with data in .local/ or LOCAL_DIR=directory; Ctrl-C stops it
 	@$(REACHABLE) exec bin/xpd local --dir '$(LOCAL_DIR)'
 
+SHOP_PORT ?= 8000
+
+.PHONY: shop
+shop: ## beside make run: set up the example shop and serve it on http://localhost:8000; Ctrl-C stops it; options: SHOP_PORT=8001
+	@scripts/install-deps.sh shop
+	@exec examples/shop/run.sh '$(LOCAL_DIR)' '$(SHOP_PORT)'
+
+.PHONY: shoppers
+shoppers: ## beside make shop: send simulated shoppers through the example shop; options: SHOPPERS=1000 SHOP_PORT=8001
+	@exec examples/shop/shoppers.py --url 'http://localhost:$(SHOP_PORT)' $(if $(SHOPPERS),--shoppers '$(SHOPPERS)')
+
 .PHONY: demo
 demo: deps build ## inject faults into a cluster under load, and count lost writes; options: RATE=300 SEED=1
 	@$(REACHABLE) exec bin/xpd demo $(if $(RATE),--rate=$(RATE)) $(if $(SEED),--seed=$(SEED))
@@ -134,6 +145,11 @@ test-race: deps build gotestsum ## run the race detector on the packages with lo
 test-sdks: deps build gotestsum ## the part of test and test-cluster that tests the Python and Node.js SDKs, and the conformance of all server SDKs
 	@scripts/install-deps.sh sdks
 	@scripts/test.sh sdks
+
+.PHONY: test-shop
+test-shop: deps build gotestsum ## follow the guide on the example shop, and run the shop through restarts of edges, an outage and a column rename
+	@scripts/install-deps.sh test-shop
+	@scripts/test.sh shop
 
 .PHONY: test-servers
 test-servers: deps build gotestsum s3-server server-deps ## as root, with Docker: run the tests that need other programs' servers
@@ -242,7 +258,7 @@ lint: lint-sdks ## lint, vet and check the formatting; builds the linter on firs
 	'$(TOOLS)'/golangci-lint fmt --diff
 
 .PHONY: lint-sdks
-lint-sdks: ## the part of lint that checks the Python and Node.js SDKs with flake8, mypy, ESLint and tsc
+lint-sdks: ## the part of lint that checks the Python and Node.js SDKs and the example shop with flake8, mypy, ESLint and tsc
 	@scripts/install-deps.sh lint
 	@scripts/lint-sdks.sh
 

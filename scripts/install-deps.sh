@@ -7,6 +7,8 @@
 # binaries, the C and C++ compilers and, for root, the tools that partition networks. A purpose adds:
 #   test        zsh, fish, OpenSSL, curl, Python, Django, uWSGI, Gunicorn, Node.js and PgBouncer, which some tests run
 #   sdks        curl, Python with venv, uWSGI, Gunicorn, Node.js with npm, and PHP and Java for the examples
+#   shop        Django and psycopg2, for the example shop
+#   test-shop   the packages of shop, Gunicorn and HAProxy
 #   lint        flake8, mypy, ESLint and TypeScript, instead of PostgreSQL
 #   engine      only the C++ compiler, which links the report engine
 #   package     only the C++ compilers for the architectures in ARCHS (default: amd64 and arm64)
@@ -173,9 +175,14 @@ missing_packages() {
   if is_for faults compat test endpoints cluster soak; then
     [[ -x /usr/sbin/pgbouncer ]] || echo pgbouncer
   fi
-  if is_for test endpoints cluster; then
+  if is_for test-shop; then
+    need gunicorn
+  fi
+  if is_for test endpoints cluster shop test-shop; then
     is_installed python3-django || echo python3-django
     is_installed python3-psycopg2 || echo python3-psycopg2
+  fi
+  if is_for test endpoints cluster test-shop; then
     [[ -x /usr/sbin/haproxy ]] || echo haproxy
   fi
   if is_for endpoints cluster; then

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Usage: lint-sdks.sh
-# Checks the Python and Node.js SDKs and their conformance drivers. make lint-sdks also installs the linters.
+# Checks the Python and Node.js SDKs, their conformance drivers and the example shop. make lint-sdks also installs the linters.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
@@ -31,7 +31,8 @@ node_types=$(find_node_types)
 export NODE_PATH=/usr/share/nodejs # only Debian's build of Node.js finds Debian's modules by itself
 
 set -x
-flake8 --config sdk/python/.flake8 sdk/python "$drivers"
+flake8 --config sdk/python/.flake8 sdk/python "$drivers" examples/shop
 mypy --strict --cache-dir "$tools/mypy" sdk/python "$drivers/driver.py"
+mypy --config-file examples/shop/mypy.ini --cache-dir "$tools/mypy" examples/shop
 eslint --format unix --config sdk/node/.eslintrc.json sdk/node "$drivers"
 tsc --project sdk/node --typeRoots "$node_types"

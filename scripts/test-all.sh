@@ -20,6 +20,7 @@ model test-model
 mutants mutants
 compat compat
 compat-debian-13 compat PG=17
+shop test-shop
 faults faults
 sites sites
 soak soak

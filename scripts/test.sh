@@ -26,7 +26,7 @@ readonly replication='pgcluster/(agent|internal/logical|internal/major)'
 # This exhaustive test of the failover package takes about two minutes.
 readonly search=TestSyncSet_exhaustive
 # These packages start whole clusters.
-readonly clusters='simulation(/adoption|/conformance|/declarative|/endpoints|/netns|/quickstart|/singlenode|/sites|/smoke)?'
+readonly clusters='simulation(/adoption|/conformance|/declarative|/endpoints|/netns|/quickstart|/shop|/singlenode|/sites|/smoke)?'
 # These packages need another program's server or another Debian release.
 readonly servers='simulation/(alerts|backups|feeds|generated|hosts|lake|sinks|soak|sso|tastes|versions|warehouse)'
 # Of those, these packages and this test need a chroot of another Debian release, which takes minutes to create.
@@ -107,6 +107,9 @@ run_suite() {
     ;;
   sdks)
     stage sdks -p 1 ./sdk ./simulation/conformance
+    ;;
+  shop)
+    XPD_FAULTS=all XPD_FAULT_LOGS=$PWD/$results format=standard-verbose stage shop -parallel 1 ./simulation/shop
     ;;
   servers)
     stage servers -skip "$other_debians" $(all_packages | only "$servers" | except "$debians")
