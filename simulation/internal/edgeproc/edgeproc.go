@@ -133,10 +133,13 @@ type Status struct {
 	Assignments     int       `json:"spooled_assignments"`
 	Exposures       int       `json:"spooled_exposures"`
 	Events          int       `json:"spooled_events"`
+	Merges          int       `json:"spooled_merges"`
 }
 
 // IsIdle reports whether the edge evaluates all layers itself and has an empty spool.
-func (s Status) IsIdle() bool { return s.AllLayersLocal && s.Assignments+s.Exposures+s.Events == 0 }
+func (s Status) IsIdle() bool {
+	return s.AllLayersLocal && s.Assignments+s.Exposures+s.Events+s.Merges == 0
+}
 
 // Await returns the first status that ok accepts. It also waits while the edge is starting.
 func (p *Process) Await(ctx context.Context, ok func(Status) bool) (s Status, _ error) {
