@@ -60,6 +60,13 @@ export interface EventFields {
   occurredAt?: Date;
   /** A UUID. xpd stores each ID only once. The default is a new UUID. */
   eventId?: string;
+
+  // The names of the browser SDK and the Python SDK work too.
+  items_total?: EventFields["itemsTotal"];
+  order_id?: ID;
+  occurred_at?: Date;
+  event_id?: string;
+  id?: string;
 }
 
 /** Returns a copy of a parameter, or the fallback if the parameter is missing or has another type than the fallback. */

@@ -12,19 +12,21 @@ const { checkKey, describe, formatID, parseUnit } = require("./units");
 const MAX_PROPERTY_BYTES = 256;
 const ROUNDING_ERROR = 1e-4; // 19.99 * 100 is 1998.9999999999998, which means 1999
 const EVENT_FIELDS = ["value", "properties", "itemsTotal", "discounts", "currency", "orderId", "occurredAt", "eventId"];
+// The names of the HTTP API, which the browser SDK uses, and those of the Python SDK.
+const OTHER_NAMES = new Map(Object.entries({
+  items_total: "itemsTotal", order_id: "orderId", occurred_at: "occurredAt", event_id: "eventId", id: "eventId",
+}));
 
 /**
  * Returns an event in the form of the HTTP API, or throws if the event is invalid.
  * @param {import("../index").UnitLike} unit
  * @param {string} type
- * @param {import("../index").EventFields} fields
+ * @param {import("../index").EventFields} given
  * @param {ThrottledLog} log
  * @returns {import("../testing").RecordedEvent}
  */
-function buildEvent(unit, type, fields, log) {
-  if (typeof fields !== "object") throw new TypeError(`the event's fields must be an object such as { value: 1 }, not ${describe(fields)}`);
-  const unknown = Object.keys(fields).find((name) => !EVENT_FIELDS.includes(name));
-  if (unknown) throw new TypeError(`the field "${unknown}" is unknown: use one of ${EVENT_FIELDS.join(", ")}`);
+function buildEvent(unit, type, given, log) {
+  const fields = normalizeFields(given);
   const event = {
     id: convertOptional("eventId", fields.eventId, checkUUID) || generateEventID(),
     unit: parseUnit(unit),
@@ -45,6 +47,25 @@ function buildEvent(unit, type, fields, log) {
     throw new TypeError('a purchase needs itemsTotal, and a currency code in upper case such as "EUR"');
   }
   return event;
+}
+
+/**
+ * Returns the fields of an event under the names in EVENT_FIELDS, or throws if a name is unknown.
+ * @param {Record<string, any>} given
+ * @returns {import("../index").EventFields}
+ */
+function normalizeFields(given) {
+  if (typeof given !== "object") throw new TypeError(`the event's fields must be an object such as { value: 1 }, not ${describe(given)}`);
+  const fields = Object.fromEntries(EVENT_FIELDS.map((name) => [name, given[name]]));
+  for (const [name, value] of Object.entries(given)) {
+    if (EVENT_FIELDS.includes(name)) continue;
+    const field = OTHER_NAMES.get(name);
+    if (!field) throw new TypeError(`the field "${name}" is unknown: use one of ${EVENT_FIELDS.join(", ")}`);
+    if (value == null) continue;
+    if (fields[field] != null) throw new TypeError(`"${name}" and "${field}" are the same field: pass only one of them`);
+    fields[field] = value;
+  }
+  return fields;
 }
 
 /**

@@ -28,13 +28,25 @@ test("IDs, amounts, times and properties are converted", async (f) => {
   f.assertLoggedOnce('the property "nan" is ignored');
 });
 
+test("an event accepts the field names of the browser SDK", async (f) => {
+  const server = await f.serve();
+  const client = f.connect([server]);
+  const [id, time] = ["0b6f1c52-8f0e-4c55-9d53-0c6f4a1d7e11", new Date(1e12)];
+  client.track("ann", "purchase", { itemsTotal: 1999, currency: "EUR", orderId: 17, occurredAt: time, eventId: id });
+  client.track("ann", "purchase", { items_total: 1999, currency: "EUR", order_id: 17, occurred_at: time, id });
+  assert.ok(await client.flush(LONG_TIMEOUT));
+  const [first, second] = server.events.map((event) => ({ ...event, created_at: "" }));
+  assert.deepEqual(second, first);
+});
+
 test("an invalid event is counted and logged", async (f) => {
   const server = await f.serve();
   /** @type {[string, any, string][]} */
   const cases = [
     ["Add to cart", {}, "1 to 64 characters"],
     ["purchase", { itemsTotal: 19.99, currency: "EUR" }, "pass 1999 for 19.99"],
-    ["purchase", { items_total: 1999, currency: "EUR" }, '"items_total" is unknown'],
+    ["purchase", { itemTotal: 1999, currency: "EUR" }, '"itemTotal" is unknown'],
+    ["purchase", { items_total: 1999, itemsTotal: 999, currency: "EUR" }, "are the same field"],
     ["purchase", { value: 19.99 }, "needs itemsTotal"],
     ["visit", 19.99, "must be an object"],
     ["visit", { currency: "EUR" }, "only an event of type"],
