@@ -224,6 +224,8 @@ func TestScript_inChromium(t *testing.T) { //nolint:tparallel // the subtests sh
 		{"uses treatments embedded by the server", testServerResponse},
 		{"embedded text stays text, and an erased user is exposed again", testEmbedAndErase},
 		{"an embedded response keeps its units and runs", testEmbeddedResponse},
+		{"requests the flags and experiments that the server did not embed", testNamesBeyondEmbedded},
+		{"accepts the field names of the Node.js SDK", testCamelCaseFields},
 		{"uses a cached value if a node does not know the value", testUnavailableValue},
 		{"a node hangs", testOneNodeHangs},
 		{"all nodes hang", testAllNodesHang},

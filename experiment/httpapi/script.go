@@ -19,7 +19,7 @@ var scriptSource []byte
 // serveScript serves the browser SDK. Browsers use their cached copy while they revalidate it, so a hung node does not
 // block returning visitors.
 func serveScript() http.HandlerFunc {
-	script := regexp.MustCompile(`(?m)^ +//.*`).ReplaceAll(scriptSource, nil) // Indented comments would only slow down the page.
+	script := regexp.MustCompile(`(?m)^ +(//.*)?`).ReplaceAll(scriptSource, nil) // Indentation and indented comments would only slow down the page.
 	tag := fmt.Sprintf(`W/"%.8x"`, sha256.Sum256(script))
 	gzipped := sync.OnceValue(func() []byte {
 		var b bytes.Buffer

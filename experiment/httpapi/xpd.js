@@ -98,20 +98,27 @@ export function connect(options) {
   }
 
   // The treatments of this page never change. A late response is cached for the next page.
-  let shown;
+  let shown, awaited = [];
   async function loadTreatments() {
     const linked = new URLSearchParams(location.search).getAll("xpd_preview"); // from the console's preview links
-    const { units, attributes, experiments, flags, previews = linked.length ? linked : undefined } = o;
+    let { units, attributes, experiments, flags, previews = linked.length ? linked : undefined } = o;
     if ("treatments" in o) {
       if (previews?.length && !o.treatments?.some((t) => t.reason == "forced")) warn("the preview is ignored: pass previews in the server's request");
       if (embedded.treatments && units?.length && !embedded.units) warn("the embedded treatments name no units: pass units in the server's request");
-      return (shown = o);
+      shown = o;
+      if (!o.treatments) return;
+      // Only the names that the server left out are requested. In an embedded response of the API, flags has objects instead of names.
+      const listMissing = (names, has) => [names || []].flat().filter((name) => typeof name == "string" && !has(name));
+      flags = listMissing(flags, (name) => findValue(name) != null);
+      experiments = listMissing(experiments, decision);
+      awaited = [...flags, ...experiments];
+      if (!awaited.length) return attributes && warn("the attributes are ignored: pass attributes in the server's request");
     }
     const question = { unit, units, experiments, flags, previews, attributes: { user_agent: navigator.userAgent, ...attributes } };
     const key = text(question);
     const cached = memory.question == key ? memory.answer : null;
     const age = Math.abs(Date.now() - memory.at);
-    if (cached && age < maxAge) return (shown = cached);
+    if (cached && age < maxAge) return show(cached);
     const pending = post("/v1/treatments", () => question, token, timeout / 3).then((answer) => {
       if (answer?.ok && !listUnavailable(answer.json).length) save(MEMORY, Object.assign(memory, { question: key, answer: answer.json, at: Date.now() }));
       return answer;
@@ -119,12 +126,22 @@ export function connect(options) {
     const answer = await Promise.race([pending, new Promise((late) => setTimeout(late, timeout))]);
     if (!answer) warn(`no response from ${servers}: check that xpd is reachable and that its --allow-origin includes ${location.origin}`);
     const recent = (age < 10 * MINUTE && cached) || {};
-    shown = answer?.ok ? answer.json : recent;
-    for (const name of listUnavailable(shown)) (shown.values ||= {})[name] = recent.values?.[name];
+    const json = answer?.ok ? answer.json : recent;
+    for (const name of listUnavailable(json)) (json.values ||= {})[name] = recent.values?.[name];
+    show(json);
+  }
+  // Embedded results win, because the page already shows them.
+  function show({ treatments, values }) {
+    shown = { treatments: [...(shown?.treatments || []), ...(treatments || [])], values: { ...values, ...shown?.values } };
+    awaited = [];
+  }
+  const known = (name) => (shown && !awaited.includes(name) ? shown : warn("await ready first") || {});
+  const decision = (experiment) => known(experiment).treatments?.find((t) => t.experiment == experiment);
+  function findValue(name) {
+    const { values, treatments } = known(name);
+    return values?.[name] ?? treatments?.find((t) => t.values?.[name] != null)?.values[name];
   }
   const ready = loadTreatments().then(() => xpd);
-  const known = () => shown || warn("await ready first") || {};
-  const decision = (experiment) => known().treatments?.find((t) => t.experiment == experiment);
 
   // An item stays in storage until a node acknowledges it. A closing page gets no response,
   // so the next page sends the item again, and xpd deduplicates it.
@@ -228,8 +245,7 @@ export function connect(options) {
     flush,
     treatment: (experiment) => decision(experiment)?.treatment,
     value(name, otherwise) {
-      const { values, treatments } = known();
-      const value = values?.[name] ?? treatments?.find((t) => t.values?.[name] != null)?.values[name];
+      const value = findValue(name);
       return value != null && (otherwise == null || typeOf(value) == typeOf(otherwise)) ? structuredClone(value) : otherwise;
     },
     async expose(experiment, ...where) {
@@ -256,7 +272,13 @@ export function connect(options) {
       items.forEach(({ item }, i) => xpd.track("recommended", { properties: { item, model, version, position: i + 1 } }));
     },
     track(type, fields) {
-      const event = attempt(() => JSON.parse(text({ id: eventId(), unit, type, ...fields })));
+      const named = { id: eventId(), unit, type };
+      // The Node.js SDK's names, such as itemsTotal and eventId, work too.
+      for (const [name, value] of Object.entries(fields || {})) {
+        const field = name.replace(/[A-Z]/g, "_$&").toLowerCase().replace("event_id", "id");
+        if (value != null) named[field] = field == "order_id" && (typeof value == "bigint" || Number.isSafeInteger(value)) ? String(value) : value;
+      }
+      const event = attempt(() => JSON.parse(text(named)));
       if (event) enqueue({ event });
       else warn(`${type}: the event cannot be encoded as JSON`);
     },
