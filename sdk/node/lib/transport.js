@@ -117,8 +117,7 @@ class Call {
    */
   interpret(address, { status, body, hasRetryAfter }) {
     const parsed = parseObject(body);
-    const hasResult = status === 200 && parsed[RESULT_FIELDS[this.request.path]];
-    if (hasResult || (this.request.respondAsync && status >= 200 && status < 300)) {
+    if (isSuccess(this.request, status, parsed)) {
       address.avoidUntil = 0;
       this.responder = address;
       return this.finish(null, parsed);
@@ -126,7 +125,7 @@ class Call {
     const type = typeof parsed.type === "string" && parsed.type.startsWith("/problems/") ? parsed.type : "";
     const details = type ? [parsed.title, parsed.field, parsed.detail] : [JSON.stringify(body.slice(0, 100))];
     const message = [`HTTP ${status}`, ...details].filter(Boolean).join(": ");
-    if (status === 401 || status === 403) address.avoidUntil = performance.now() + AVOID_TIME; // This node may lack a new token.
+    if ([401, 403].includes(status)) address.avoidUntil = performance.now() + AVOID_TIME; // This node may lack a new token.
     if (status === 413 || (type && status >= 400 && status < 500 && ![408, 429].includes(status))) {
       return this.finish(new RejectedError(message, status, type));
     }
@@ -175,6 +174,11 @@ class Call {
     }
     this.done(error, result);
   }
+}
+
+/** @type {(request: Request, status: number, body: Record<string, unknown>) => boolean} */
+function isSuccess({ path, respondAsync }, status, body) {
+  return respondAsync ? status >= 200 && status < 300 : status === 200 && Boolean(body[RESULT_FIELDS[path]]);
 }
 
 /** @type {(delay: number) => number} */
