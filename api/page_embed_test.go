@@ -66,7 +66,7 @@ func testCamelCaseFields(s *site) {
 	s.wantEqual("warnings", s.evalJS(`warnings`), "")
 	var got []string
 	for _, e := range testkit.Must(s.Store.UnitHistory(s.t.Context(), experiment.Unit{Type: "user", ID: "max"}))(s.t).Events {
-		got = append(got, fmt.Sprint(e.ID, " ", e.OrderID))
+		got = append(got, fmt.Sprint(e.ID, " ", e.Order))
 	}
 	s.wantEqual("the stored purchase", strings.Join(got, ","), id+" 17")
 }
