@@ -81,13 +81,14 @@ func TestSite_rendersMarkdown(t *testing.T) {
 	site := manual.New(fstest.MapFS{
 		"README.md": {Data: []byte("# Manual\n\n## Guides\n\n| Page | Contents |\n|---|---|\n| [Backups](ops/backups.md) | Restores |\n")},
 		"ops/backups.md": {Data: []byte("# Backups\n\n## The `--to` flag\n\n## Limits\n\n## Limits\n\n<script>alert(1)</script>\n\n" +
+			`<a id="moved"></a>Text <a id="x" onclick="alert(1)">.` + "\n\n" +
 			"See [the index](../README.md#guides) and [the *role*](../../ansible/README.md).\n\n```sql\nSELECT '<b>'\n```\n")},
 	})
 	page := get(site, "/ops/backups.html").Body.String()
 	for _, want := range []string{
 		`<title>Backups · xpd manual</title>`, `<h2 id="the---to-flag">`, `<h2 id="limits-1">`, `<a href="../index.html#guides">`,
 		`the <em>role</em> (ansible/README.md in the source tree).`, `<span class="k">SELECT</span>`, `&lt;b&gt;`,
-		`<h2>Guides</h2>`, `<a href="../ops/backups.html" aria-current="page">Backups</a>`,
+		`<a id="moved"></a>Text`, `<h2>Guides</h2>`, `<a href="../ops/backups.html" aria-current="page">Backups</a>`,
 	} {
 		if !strings.Contains(page, want) {
 			t.Errorf("the page lacks %s:\n%s", want, page)

@@ -26,11 +26,11 @@ type document struct {
 	root   ast.Node
 }
 
-// newMarkdown returns a converter that omits raw HTML, and needs no inline styles, which the console's security policy forbids.
+// newMarkdown returns a converter that omits raw HTML except for anchors, and needs no inline styles, which the console's security policy forbids.
 func newMarkdown() goldmark.Markdown {
 	return goldmark.New(
 		goldmark.WithExtensions(extension.NewTable(extension.WithTableCellAlignMethod(extension.TableCellAlignAttribute))),
-		goldmark.WithRendererOptions(renderer.WithNodeRenderers(util.Prioritized(highlighter{}, 0))),
+		goldmark.WithRendererOptions(renderer.WithNodeRenderers(util.Prioritized(highlighter{}, 0), util.Prioritized(anchorRenderer{}, 0))),
 	)
 }
 
@@ -154,6 +154,23 @@ func (d document) ownText(n ast.Node) string {
 }
 
 func collapseSpaces(s string) string { return strings.Join(strings.Fields(s), " ") }
+
+// explicitAnchor matches the start of an anchor that keeps the links to a moved section working.
+var explicitAnchor = regexp.MustCompile(`^<a id="[\w-]+">$`)
+
+// anchorRenderer renders explicit anchors, and omits all other inline HTML.
+type anchorRenderer struct{}
+
+// RegisterFuncs implements renderer.NodeRenderer.
+func (anchorRenderer) RegisterFuncs(r renderer.NodeRendererFuncRegisterer) {
+	r.Register(ast.KindRawHTML, func(w util.BufWriter, source []byte, n ast.Node, isEntering bool) (_ ast.WalkStatus, err error) {
+		raw, _ := n.(*ast.RawHTML)
+		if tag := raw.Segments.Value(source); isEntering && explicitAnchor.Match(tag) {
+			_, err = fmt.Fprintf(w, "%s</a>", tag)
+		}
+		return ast.WalkSkipChildren, err
+	})
+}
 
 // highlighter renders fenced code blocks, with a CSS class for each token.
 type highlighter struct{}
