@@ -14,16 +14,18 @@ import (
 	"time"
 
 	"github.com/xpd-platform/xpd/internal/pgtest"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/simulation/clustertest"
 )
 
-// prepareCheckout returns a temporary directory that contains bin/xpd and bin/pgctl, as a built checkout does.
+// prepareCheckout returns a temporary directory that contains bin/xpd, bin/pgctl and the SDKs, as a built checkout does.
 func prepareCheckout(t *testing.T) string {
 	t.Helper()
 	dir := pgtest.Dir(t)
 	if err := os.Symlink(filepath.Dir(clustertest.Program(t, "xpd")), filepath.Join(dir, "bin")); err != nil {
 		t.Fatal(err)
 	}
+	testkit.NoError(t, os.Symlink(testkit.Must(filepath.Abs("../../sdk"))(t), filepath.Join(dir, "sdk")))
 	return dir
 }
 

@@ -21,8 +21,8 @@ func TestQuickstart(t *testing.T) {
 	if testing.Short() {
 		t.Skip("starts a cluster of real processes")
 	}
-	if _, err := exec.LookPath("curl"); err != nil && os.Getenv("CI") != "true" {
-		t.Skip("the tutorial needs curl")
+	if _, err := exec.LookPath("python3"); err != nil && os.Getenv("CI") != "true" {
+		t.Skip("the tutorial needs Python")
 	}
 	steps := readSteps(t)
 	if len(steps) == 0 || steps[0].command != "make run\n" {
@@ -40,29 +40,25 @@ func TestQuickstart(t *testing.T) {
 
 	for _, s := range steps {
 		t.Logf("$ %s%s", s.command, s.output)
-		if strings.Contains(s.output, `"/problems/`) {
-			t.Errorf("the API rejected this request:\n%s%s", s.command, s.output)
-		}
 		if s.sample != "" && !matchesSample(s.sample, s.output) {
 			t.Errorf("the page shows other output for:\n%sgot:\n%s\nthe page shows:\n%s", s.command, s.output, s.sample)
 		}
 	}
 
 	// matchesSample ignores numbers and names that differ between runs, so check the important ones here.
-	accepted, duplicate := findTwice(t, steps, `--json "$purchase"`, `"accepted":\d+,"duplicate":\d+`)
-	if accepted != `"accepted":1,"duplicate":0` || duplicate != `"accepted":0,"duplicate":1` {
-		t.Errorf("the purchase got %s before the failover and %s after it, want it accepted and then a duplicate", accepted, duplicate)
-	}
 	if before, after := findTwice(t, steps, "bin/pgctl status\n", `primary n\d`); before == after {
 		t.Errorf("the status shows %s both before and after the failover", before)
 	}
 	if before, after := findTwice(t, steps, "bin/xpd report", `(?m)^shown beats hidden .*`); before != after {
 		t.Errorf("the failover changed the result from %q to %q", before, after)
 	}
+	if before, after := findTwice(t, steps, "bin/xpd report", `(?m)^hidden \(control\) +1 +\d+ +\d+`); lastField(before) != lastField(after) {
+		t.Errorf("the failover changed the exposed users from %q to %q", before, after)
+	}
 
 	// make run serves reports from the engine without any set-up. PostgreSQL answers until the columnar copy is built.
 	runShell(t, dir, "export XPD_SERVER=127.0.0.1:"+strings.Join(ports, ",127.0.0.1:")+`
-timeout 60 sh -c 'until bin/xpd report shipping_banner --json | grep -q "engine.*duckdb"; do echo no report from the engine; sleep 1; done'`)
+timeout 60 sh -c 'until bin/xpd report banner_test --json | grep -q "engine.*duckdb"; do echo no report from the engine; sleep 1; done'`)
 }
 
 func readSteps(t *testing.T) []step {
@@ -108,8 +104,10 @@ func findTwice(t *testing.T, steps []step, command, pattern string) (first, seco
 	return found[0], found[1]
 }
 
-// variable matches what differs between runs: numbers with their comparison signs, column widths and the treatment that a user draws.
-var variable = regexp.MustCompile(`[\s<>=]*\d+(?:[.,]\d+)*|\s+|"treatment":"(?:shown|hidden)"`)
+func lastField(line string) string { return line[strings.LastIndex(line, " ")+1:] }
+
+// variable matches what differs between runs: numbers with their comparison signs, and column widths.
+var variable = regexp.MustCompile(`[\s<>=]*\d+(?:[.,]\d+)*|\s+`)
 
 // matchesSample reports whether output has the text of sample, in which "..." stands for any text.
 func matchesSample(sample, output string) bool {
