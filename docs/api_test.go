@@ -22,7 +22,7 @@ import (
 
 // examplePages are the pages with API examples, in the order in which the examples build on each other.
 var examplePages = []string{
-	"../README.md", "reference/http-api.md",
+	"reference/http-api.md",
 	"experiments/creating.md", "experiments/targeting.md", "experiments/rollouts.md", "experiments/metrics.md",
 	"sdks/events.md", "sdks/identity.md", "sdks/migrating.md", "data/privacy.md",
 	"experiments/flags.md",

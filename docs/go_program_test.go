@@ -12,14 +12,14 @@ import (
 	"github.com/xpd-platform/xpd/client/clienttest"
 )
 
-// The Go program in the README compiles, prints the assigned treatment, and delivers its exposure and its purchase.
-func TestReadme_goProgram(t *testing.T) {
+// The first program of the Go SDK's page compiles, prints the assigned treatment, and delivers its exposure and its purchase.
+func TestSDKPages_firstGoProgram(t *testing.T) {
 	t.Parallel()
 	service := clienttest.New()
 	service.Assign("checkout_button", "green", map[string]any{"button": "green"})
 	node := httptest.NewServer(service)
 	defer node.Close()
-	program := buildReadmeProgram(t, node.URL)
+	program := buildFirstGoProgram(t, node.URL)
 
 	// On a busy machine the program can hit its 300 ms timeout and print the default. Each run sends one purchase.
 	const want, maxRuns = "button: green\n", 20
@@ -43,12 +43,12 @@ func TestReadme_goProgram(t *testing.T) {
 	}
 }
 
-// buildReadmeProgram compiles the README's Go block with url in place of the nodes of make run, and returns the binary's path.
-func buildReadmeProgram(t *testing.T, url string) string {
+// buildFirstGoProgram compiles the page's first Go block with url in place of the nodes of make run, and returns the binary's path.
+func buildFirstGoProgram(t *testing.T, url string) string {
 	t.Helper()
-	code := regexp.MustCompile("(?s)```go\n(.*?)```").FindStringSubmatch(pages(t)["../README.md"])
+	code := regexp.MustCompile("(?s)```go\n(.*?)```").FindStringSubmatch(pages(t)["../docs/sdks/go.md"])
 	if code == nil {
-		t.Fatal("the README has no Go block")
+		t.Fatal("the page has no Go block")
 	}
 	program := filepath.Join(t.TempDir(), "example")
 	source := regexp.MustCompile(`http://localhost:830\d`).ReplaceAllLiteralString(code[1], url)
@@ -56,7 +56,7 @@ func buildReadmeProgram(t *testing.T, url string) string {
 		t.Fatal(err)
 	}
 	if out, err := exec.CommandContext(t.Context(), "go", "build", "-o", program, program+".go").CombinedOutput(); err != nil {
-		t.Fatalf("build the README's program: %v\n%s", err, out)
+		t.Fatalf("build the program: %v\n%s", err, out)
 	}
 	return program
 }
