@@ -90,15 +90,9 @@ func TestSite_inChromium(t *testing.T) {
 			t.Errorf("the first results for %q are %q, which lack %s", query, results, want)
 		}
 	}
-	for query, want := range map[string]string{
-		"rollback":           "experiments/flags.html#rollback",
-		"undo flag change":   "experiments/flag-changes.html#audit-log-and-undo",
-		"What is a unit":     "concepts.html#term-unit",
-		"what are holdouts?": "concepts.html#term-holdout",
-		"holdout":            "experiments/layers.html#holdouts",
-	} {
-		if results := search(query); slices.Index(results, want) != 0 {
-			t.Errorf("the results for %q are %q, want %s first", query, results, want)
+	for _, q := range readQuestions(t, "testdata/newcomers.txt") {
+		if results := search(q.text); len(results) == 0 || !q.isAnsweredBy(results[0]) {
+			t.Errorf("the results for %q are %q, want one of %q first", q.text, results, q.answers)
 		}
 	}
 	for _, query := range []string{"", "the", `(*\`, "zzzzzzzz", "XPD-D999"} {
@@ -123,23 +117,38 @@ func TestSite_inChromium(t *testing.T) {
 func checkQuestions(t *testing.T, search func(query string) []string) {
 	t.Helper()
 	const wantPercent = 85
-	text, err := os.ReadFile("testdata/questions.txt")
-	testkit.NoError(t, err)
-	var asked, answered int
-	for line := range strings.Lines(string(text)) {
-		question, answers, isQuestion := strings.Cut(line, " | ")
-		if !isQuestion {
-			continue
-		}
-		asked++
-		results := strings.Join(search(question), " ")
-		if slices.ContainsFunc(strings.Fields(answers), func(answer string) bool { return strings.Contains(results, answer) }) {
+	questions, answered := readQuestions(t, "testdata/questions.txt"), 0
+	for _, q := range questions {
+		if results := search(q.text); slices.ContainsFunc(results, q.isAnsweredBy) {
 			answered++
 		} else {
-			t.Logf("no answer to %q in %s", question, results)
+			t.Logf("no answer to %q in %s", q.text, results)
 		}
 	}
-	if asked == 0 || 100*answered < wantPercent*asked {
-		t.Errorf("the first five results answer %d of %d questions, want %d %%", answered, asked, wantPercent)
+	if 100*answered < wantPercent*len(questions) {
+		t.Errorf("the first five results answer %d of %d questions, want %d %%", answered, len(questions), wantPercent)
 	}
+}
+
+// question is a query, with parts of the addresses that answer it.
+type question struct {
+	text    string
+	answers []string
+}
+
+func (q question) isAnsweredBy(address string) bool {
+	return slices.ContainsFunc(q.answers, func(answer string) bool { return strings.Contains(address, answer) })
+}
+
+func readQuestions(t *testing.T, file string) (questions []question) {
+	t.Helper()
+	for line := range strings.Lines(string(testkit.Must(os.ReadFile(file))(t))) {
+		if text, answers, isQuestion := strings.Cut(line, " | "); isQuestion {
+			questions = append(questions, question{text, strings.Fields(answers)})
+		}
+	}
+	if len(questions) == 0 {
+		t.Fatalf("%s has no questions", file)
+	}
+	return questions
 }

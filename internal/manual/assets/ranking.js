@@ -25,6 +25,10 @@ const searchManual = (() => {
     help issue keep know like make many more much need new no not often one only option other out problem properly question same see set setup still support
     take too try unable up use without work xpd`));
 
+  // subjectOf returns the terms of a title or a query, so that "add a node" equals "Adding nodes". The product's name adds no meaning.
+  const subjectOf = (text) => wordsOf(text).filter((word) => !stopWords.has(word) && word !== "xpd").map(termOf).join(" ");
+  const isPageStart = (section) => section.title === section.page;
+
   // A field is a passage, a title or another text of a section. fieldsByTerm lists the fields that contain each term.
   const fieldsByTerm = new Map();
   const sectionCounts = new Map();
@@ -126,11 +130,21 @@ const searchManual = (() => {
     return { section, passage: passages.indexOf(best), score: section.weight * score };
   };
 
-  // exactBonus favors a section that has the exact text of the query, such as an option or an error message.
-  const exactBonus = (section, text) => {
-    if (section.title.toLowerCase() === text) return 3;
-    return [section.title, ...section.passages].some((passage) => passage.toLowerCase().includes(text)) ? 1.5 : 1;
+  // titleBonus favors a section for which the query is a name: its title, the title's first part, a keyword or the text of a link to
+  // the section. A heading such as "Installation" names only a part of its page's topic, so the heading yields to a page of that name.
+  const sectionsBySubject = new Map();
+  for (const section of manualSections) {
+    const names = [section.title, section.title.split(/[:,]| and | SDK/)[0], ...section.keywords?.split(",") ?? []];
+    if (!isPageStart(section)) names.push(...section.links ?? []); // A link to a whole page can mean any part of the page.
+    for (const subject of names.map(subjectOf).filter(Boolean)) getOrAdd(sectionsBySubject, subject, Array).push(section);
+  }
+  const titleBonus = (section, titled) => {
+    if (!titled.includes(section)) return 1;
+    return !isPageStart(section) && titled.some(isPageStart) ? 2 : 3;
   };
+
+  // exactBonus favors a section that has the exact text of the query, such as an option or an error message.
+  const exactBonus = (section, text) => ([section.title, ...section.passages].some((passage) => passage.toLowerCase().includes(text)) ? 1.5 : 1);
 
   // termBonus puts a glossary's entry first if the query asks what its term means, and otherwise below the guides.
   const termBonus = (section, query) => {
@@ -174,7 +188,11 @@ const searchManual = (() => {
       for (const [page, score] of scorePages(matches)) topicScores.set(page, (topicScores.get(page) ?? 0) + score);
     }
     const scored = [...matchesBySection].map(([section, matches]) => scoreSection(section, matches, topicScores.get(section.page)));
-    for (const result of scored) result.score *= exactBonus(result.section, query.toLowerCase()) * termBonus(result.section, query);
+    const titled = sectionsBySubject.get(subjectOf(query)) ?? [];
+    for (const result of scored) {
+      const { section } = result;
+      result.score *= Math.max(titleBonus(section, titled), exactBonus(section, query.toLowerCase())) * termBonus(section, query);
+    }
     return { results: selectBest(scored), terms: new Set(concepts.flatMap((concept) => [...concept.phrases.keys()])) };
   };
 })();

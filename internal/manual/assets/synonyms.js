@@ -58,7 +58,7 @@ const manualSynonyms = [
   // General English
   `remove, delete; purge, prune, wipe, destroy, drop, clean up > delete, remove; modify, edit, update, alter, adjust, customize > change, edit
   release notes, changelog, breaking changes > upgrade notes
-  update > upgrade; create, add; disable, deactivate, turn off, switch off; disable, suspend, freeze > pause; enable, activate, turn on, switch on
+  update > upgrade; create, add; create > your first; disable, deactivate, turn off, switch off; disable, suspend, freeze > pause; enable, activate, turn on, switch on
   shutdown, shut down, terminate, end, halt > stop; abort > cancel; reboot, restart; revert, undo, rollback, roll back; downgrade > rollback, older
   revive, undelete, unarchive > restore; clone, duplicate > copy; twice, double > duplicate; increase, raise; decrease, reduce, lower
   config, conf > configuration; option, parameter, config, configuration > setting; deploy > install, setup; move, migrate
