@@ -3,6 +3,7 @@ package feed
 import (
 	"errors"
 	"fmt"
+	"math"
 	"reflect"
 	"slices"
 	"strconv"
@@ -123,6 +124,8 @@ func (f *Feed) decode(n *yaml.Node, v reflect.Value, field string) error {
 		return firstError(errs...)
 	case v.Kind() == reflect.Struct && v.Type() != reflect.TypeFor[time.Time]():
 		return f.decodeFields(n, v, field)
+	case v.CanInt() && yamlfile.CheckInteger(n.Value) != nil:
+		return f.Wrong(field, "%v", yamlfile.CheckInteger(n.Value))
 	case decodeValue(n, v) != nil:
 		return f.Wrong(field, "must be %s", describeKind(v.Kind()))
 	}
@@ -143,6 +146,9 @@ func decodeValue(n *yaml.Node, v reflect.Value) error {
 				return nil
 			}
 		}
+	}
+	if number, err := strconv.ParseFloat(plain.Value, 64); err == nil && v.CanInt() && number != math.Trunc(number) {
+		return errors.New("the YAML library would drop the fraction")
 	}
 	return plain.Decode(v.Addr().Interface())
 }

@@ -42,3 +42,13 @@ func TestParse_quotedNumbersAndBooleans(t *testing.T) {
 		}
 	}
 }
+
+func TestParse_refusesWholeNumbersThatWouldChange(t *testing.T) {
+	t.Parallel()
+	const text = "name: a\nschedule: manual\nto: {events: {unit: u, type: view, occurred_at: t}}\nfrom: {address: 'postgresql://u@db/d', query: SELECT 1, cursor: id, start_id: "
+	for value, want := range map[string]string{"01234": "leading zero", "'010'": "leading zero", "2.5": "whole number", "1_000": "", "0": ""} {
+		if _, err := feed.Parse(text + value + "}"); (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
+			t.Errorf("start_id: %s gives the error %v, want %q", value, err, want)
+		}
+	}
+}

@@ -2,7 +2,6 @@ package manifest
 
 import (
 	"fmt"
-	"strconv"
 
 	"go.yaml.in/yaml/v3"
 
@@ -23,8 +22,8 @@ func checkFilters(definition *yaml.Node) error {
 	return nil
 }
 
-// checkFilter refuses a number in a metric's filter that does not print as it is written, such as 2.10 or 01067. The filter would
-// silently match another version or postal code. A number such as 4.0 is allowed, because an export writes it.
+// checkFilter refuses a number in a metric's filter that does not print as it is written, such as 2.10. The filter would
+// silently match another version. A number such as 4.0 is allowed, because an export writes it.
 func checkFilter(metric *yaml.Node) error {
 	where := yamlfile.Child(metric, "where")
 	if where == nil {
@@ -42,9 +41,6 @@ func checkFilter(metric *yaml.Node) error {
 		printed := property.Format(v.Any())
 		if node.Value == printed || node.Value == v.Literal() {
 			continue
-		}
-		if decimal, err := strconv.ParseFloat(node.Value, 64); err == nil {
-			printed = property.Format(decimal) // YAML reads 01067 as an octal number.
 		}
 		err := fmt.Errorf("the filter value %s of %s is ambiguous: write %q for the text, or %s for the number", node.Value, name.Value, node.Value, printed)
 		return &yamlfile.Error{Line: node.Line, Err: err, HasAdvice: true}

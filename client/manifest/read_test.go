@@ -29,7 +29,7 @@ experiments:
       - &blue {key: blue, control: true, weight: 1, values: {button: blue, ratio: 1.0, columns: 4, on: yes}}
       - key: green
         weight: 1
-        values: {button: green, ratio: 1.5, columns: 0x10, on: "no"}
+        values: {button: green, ratio: 1.5, columns: 16, on: "no"}
     state: running
 `
 

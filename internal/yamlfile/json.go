@@ -19,7 +19,7 @@ const maxDepth = 50
 
 // ToJSON converts n to JSON, and rejects duplicate keys. Integers stay integers and other numbers
 // keep a decimal point, because 4 and 4.0 are different values for a treatment's parameter.
-// Its error is an *Error.
+// It refuses a number whose characters JSON would lose, such as 01234. Its error is an *Error.
 func ToJSON(n *yaml.Node) (json.RawMessage, error) { return convertNode(n, 0) }
 
 func convertNode(n *yaml.Node, depth int) ([]byte, error) {
@@ -44,6 +44,9 @@ func convertNode(n *yaml.Node, depth int) ([]byte, error) {
 			if key == duplicate {
 				return nil, &Error{Line: key.Line, Err: fmt.Errorf("the key %s appears twice", key.Value)}
 			}
+			if err := checkComment(key, value); err != nil {
+				return nil, err
+			}
 			text, err := convertNode(value, depth+1)
 			if err != nil {
 				return nil, err
@@ -56,8 +59,12 @@ func convertNode(n *yaml.Node, depth int) ([]byte, error) {
 }
 
 func convertScalar(n *yaml.Node) ([]byte, error) {
-	if tag := n.ShortTag(); (tag == "!!int" || tag == "!!float") && json.Valid([]byte(n.Value)) {
-		return []byte(n.Value), nil // Numbers in objects and arrays keep every digit.
+	if tag := n.ShortTag(); tag == "!!int" || tag == "!!float" {
+		if err := checkNumber(n); err != nil {
+			return nil, err
+		} else if json.Valid([]byte(n.Value)) {
+			return []byte(n.Value), nil // Numbers in objects and arrays keep every digit.
+		}
 	}
 	switch n.ShortTag() {
 	case "!!null":
@@ -111,6 +118,9 @@ func Write(w io.Writer, n *yaml.Node) error {
 
 func resetStyle(n *yaml.Node) {
 	n.Style = 0
+	if n.ShortTag() == "!!float" && bareExponent.MatchString(n.Value) { // A sign makes the number unambiguous for ToJSON.
+		n.Value = strings.NewReplacer("e", "e+", "E", "E+").Replace(n.Value)
+	}
 	// The encoder writes a block that starts with white space incorrectly.
 	if needsEscape.MatchString(n.Value) || strings.Contains(n.Value, "\n") && strings.ContainsAny(n.Value[:1], " \t\n") {
 		n.Style = yaml.DoubleQuotedStyle
