@@ -121,6 +121,7 @@ type call struct {
 	background bool // not latency-sensitive: no circuit breaker, and more errors are retried
 	sentAt     bool // each attempt adds its own time to the body as sent_at, so that a retry does not distort the correction
 	slow       bool // the service may take half a minute; never hedged
+	long       bool // a slow call whose body may take an hour
 
 	endsAtComputing bool // ProblemComputing is returned to the caller instead of being retried
 

@@ -38,6 +38,14 @@ type (
 	FeedRejects = wire.FeedRejects
 	// FeedGiven is the response to [Feeds.GiveBack], which retries rejected lines.
 	FeedGiven = wire.FeedGiven
+	// FeedComparisonRequest holds the options of [Feeds.Compare].
+	FeedComparisonRequest = wire.FeedComparisonRequest
+	// FeedComparison is the result of [Feeds.Compare].
+	FeedComparison = wire.FeedComparison
+	// FeedDifference is an order that differs between a feed's query and xpd.
+	FeedDifference = wire.FeedDifference
+	// FeedOrder is the state of an order in a [FeedDifference].
+	FeedOrder = wire.FeedOrder
 )
 
 // MaxGivenBack is the largest number of rejected lines that one call of [Feeds.GiveBack] can retry.
@@ -92,4 +100,10 @@ func (f Feeds) Rejects(ctx context.Context, name string, after int64) ([]FeedRej
 // all rejected lines unchanged.
 func (f Feeds) GiveBack(ctx context.Context, name string, corrected []FeedReject) (FeedGiven, error) {
 	return fetch[FeedGiven](ctx, f.Client, call{method: http.MethodPost, path: feedPath(name, "/give-back"), in: FeedRejects{Rejects: corrected}, slow: true})
+}
+
+// Compare lists the orders that differ between a feed's query and xpd, and changes nothing. It can take up to an hour. If the
+// comparison fails after it has begun, the result has the field Error.
+func (f Feeds) Compare(ctx context.Context, name string, in FeedComparisonRequest) (FeedComparison, error) {
+	return fetch[FeedComparison](ctx, f.Client, call{method: http.MethodPost, path: feedPath(name, "/compare"), in: in, slow: true, long: true})
 }

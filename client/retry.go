@@ -307,6 +307,9 @@ func (c *Client) attempt(ctx context.Context, base string, q call, body []byte) 
 	if q.slow {
 		timeout = slowAttemptTimeout
 	}
+	if q.long {
+		timeout += time.Hour
+	}
 	ctx, abort := context.WithCancelCause(ctx)
 	defer abort(nil)
 	ctx, cancel := context.WithTimeoutCause(ctx, timeout, &unresponsiveError{base, nil})

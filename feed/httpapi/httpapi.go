@@ -60,6 +60,10 @@ func Table(store loader.Store, guard *access.Guard, logger *slog.Logger) route.T
 			Pattern: "POST /v1/feeds/{key}/run", ID: "runFeed", Summary: "Request a run, which can reload a time range",
 			Access: dba, Handler: route.JSON(s.run), OptionalBody: true,
 		}, {
+			Pattern: "POST /v1/feeds/{key}/compare", ID: "compareFeed", Summary: "List the orders that differ between a feed's query and xpd",
+			Description: "The request changes nothing, and can take up to an hour. The response starts at once, and has a line break every 10 seconds until the result follows.",
+			Access:      dba, Handler: route.Raw[wire.FeedComparisonRequest, wire.FeedComparison](s.compare), OptionalBody: true, Timeout: compareTimeout,
+		}, {
 			Pattern: "POST /v1/feeds/{key}/pause", ID: "pauseFeed", Summary: "Pause a feed",
 			Access: dba, Handler: route.JSON(s.pause), OptionalBody: true,
 		}, {

@@ -14,6 +14,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/feed"
 	"github.com/xpd-platform/xpd/feed/convert"
 	"github.com/xpd-platform/xpd/feed/internal/pgsource"
 	"github.com/xpd-platform/xpd/feed/wire"
@@ -45,16 +46,9 @@ func (r *run) loadQuery(ctx context.Context, from database) error {
 		return err
 	}
 	defer conn.Close(ctx)
-	zone, _ := cells.Zone(r.Read.TimeZone) // feed.Parse has validated the zone.
-	reader, err := pgsource.Open(ctx, conn, pgsource.Options{
-		Query: r.From.Query, Cursor: r.From.Cursor, Zone: zone, Timeout: time.Duration(r.From.Timeout), PageRows: batchesPerPage * r.o.PartLines, TempDir: r.o.TempDir,
-	})
+	reader, shape, err := openQuery(ctx, conn, r.Feed, r.converter, r.o.PartLines, r.o.TempDir)
 	if err != nil {
 		return err
-	}
-	shape, err := r.converter.DescribeQuery(reader.Columns)
-	if err != nil {
-		return fmt.Errorf("from.query: %w", err)
 	}
 	regular := &scan{run: r, reader: reader, shape: shape}
 	if err := regular.openRegular(ctx); err != nil {
@@ -72,20 +66,44 @@ func (r *run) loadQuery(ctx context.Context, from database) error {
 	return err
 }
 
+// openQuery returns a reader of a feed's query, and the query's columns.
+func openQuery(
+	ctx context.Context, conn *pgconn.PgConn, f feed.Feed, converter *convert.Converter, batchRows int, tempDir string,
+) (*pgsource.Reader, *convert.Shape, error) {
+	zone, _ := cells.Zone(f.Read.TimeZone) // feed.Parse has validated the zone.
+	reader, err := pgsource.Open(ctx, conn, pgsource.Options{
+		Query: f.From.Query, Cursor: f.From.Cursor, Zone: zone, Timeout: time.Duration(f.From.Timeout), PageRows: batchesPerPage * batchRows, TempDir: tempDir,
+	})
+	if err != nil {
+		return nil, nil, err
+	}
+	shape, err := converter.DescribeQuery(reader.Columns)
+	if err != nil {
+		return nil, nil, fmt.Errorf("from.query: %w", err)
+	}
+	return reader, shape, nil
+}
+
+// findStart returns the first cursor value that a feed loads.
+func findStart(f feed.Feed, c pgsource.Cursor) int64 {
+	switch {
+	case c.Type == pgsource.Integer:
+		return *cmp.Or(f.From.StartID, new(int64(pgsource.Lowest)))
+	case f.From.Start.IsZero():
+		return pgsource.Lowest
+	case c.Type == pgsource.Date: // The start is the date as it is written.
+		c.Zone = f.From.Start.Location()
+	}
+	return c.ValueAt(f.From.Start)
+}
+
 // openRegular opens the feed's regular cursor with the settings that apply to the cursor's type.
 func (s *scan) openRegular(ctx context.Context) error {
 	f, c := s.run.Feed, s.reader.Cursor
-	start, misplaced, replacement := int64(pgsource.Lowest), []string{"start_id", "overlap_ids"}, "start and overlap"
+	misplaced, replacement := []string{"start_id", "overlap_ids"}, "start and overlap"
 	s.overlap = time.Duration(f.From.Overlap).Microseconds()
-	switch {
-	case c.Type == pgsource.Integer:
-		start, s.overlap = *cmp.Or(f.From.StartID, &start), *f.From.OverlapIDs
-		misplaced, replacement = []string{"start", "overlap"}, "start_id and overlap_ids"
-	case !f.From.Start.IsZero():
-		if c.Type == pgsource.Date { // The start is the date as it is written.
-			c.Zone = f.From.Start.Location()
-		}
-		start = c.ValueAt(f.From.Start)
+	if c.Type == pgsource.Integer {
+		s.overlap, misplaced, replacement = *f.From.OverlapIDs, []string{"start", "overlap"}, "start_id and overlap_ids"
 	}
 	for _, name := range misplaced {
 		if f.Sets("from." + name) {
@@ -96,7 +114,7 @@ func (s *scan) openRegular(ctx context.Context) error {
 	if f.From.StartID != nil {
 		origin += fmt.Sprint(" ", *f.From.StartID)
 	}
-	return s.openCursor(ctx, false, origin, start)
+	return s.openCursor(ctx, false, origin, findStart(f, c))
 }
 
 // reload loads the requested time range again, up to the position of the regular cursor.
@@ -225,20 +243,28 @@ func (s *scan) describeBatch(rows []pgsource.Row) (file, []convert.Line) {
 		f.Remarks = append(f.Remarks, "the feed cannot see deleted rows, so a deleted order keeps counting: "+
 			"keep the row and return a total of 0, or add a trigger that calls xpd.track_order")
 	}
-	shape, lines := *s.shape, make([]convert.Line, len(rows))
+	shape := *s.shape
 	shape.File, shape.Modified = f.Name, now
+	lines := decodeRows(s.reader, &shape, rows)
+	if s.cursorDatesOrders() {
+		for i, row := range rows {
+			lines[i].ChangedAt = s.reader.Cursor.TimeOf(row.Key.Cursor())
+		}
+	}
+	return f, lines
+}
+
+func decodeRows(reader *pgsource.Reader, shape *convert.Shape, rows []pgsource.Row) []convert.Line {
+	lines := make([]convert.Line, len(rows))
 	for i, row := range rows {
 		var err error
-		l := convert.Line{Shape: &shape, No: int64(i + 1), Raw: row.Text}
-		if s.cursorDatesOrders() {
-			l.ChangedAt = s.reader.Cursor.TimeOf(row.Key.Cursor())
-		}
-		if l.Cells, l.Types, err = s.reader.Decode(row); err != nil {
+		l := convert.Line{Shape: shape, No: int64(i + 1), Raw: row.Text}
+		if l.Cells, l.Types, err = reader.Decode(row); err != nil {
 			l.Bad = err.Error()
 		}
 		lines[i] = l
 	}
-	return f, lines
+	return lines
 }
 
 // storeRows converts and stores rows in one transaction. That transaction first calls advance, and stores nothing if the result is false.

@@ -41,6 +41,9 @@ type Options struct {
 	Registry prometheus.Registerer
 }
 
+// A part of this size blocks other writes to its units for about 0.1 s.
+const defaultPartLines = 5000
+
 // maxConcurrentRuns limits the number of feeds that run at the same time.
 const maxConcurrentRuns = 4
 
@@ -62,7 +65,7 @@ type knownFeed struct {
 // New returns a Runner without touching the database.
 func New(o Options) *Runner {
 	if o.PartLines == 0 {
-		o.PartLines = 5000 // A part of this size blocks other writes to its units for about 0.1 s.
+		o.PartLines = defaultPartLines
 	}
 	r := &Runner{o: o, feeds: map[int32]*knownFeed{}}
 	r.last.Store(new([]entry))

@@ -29,6 +29,10 @@ type Store struct {
 	Now func() time.Time
 	// Forbidden returns the directories that no feed may read, besides those of the operating system. It may be nil.
 	Forbidden func() []string
+
+	// Only CompareOrders needs these fields, which mean the same as in Options.
+	Open    func(source.Options) (Source, error)
+	TempDir string
 }
 
 // newInvalidError returns the error for an invalid request. The API puts "the feed " before the reason, so format starts with a verb.

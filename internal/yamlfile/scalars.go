@@ -14,7 +14,8 @@ var (
 	decimalNumber = regexp.MustCompile(`^-?((0|[1-9]\d*)(\.\d*)?|\.\d+)([eE][-+]?\d+)?$`)
 	// bareExponent matches text such as the abbreviated hash 12e345. Programs write an exponent with a sign.
 	bareExponent = regexp.MustCompile(`^-?\d+[eE]\d+$`)
-	leadingZero  = regexp.MustCompile(`^[-+]?0[\d_]+$`)
+	// changedByOctal matches the whole numbers whose octal and decimal values differ.
+	changedByOctal = regexp.MustCompile(`^[-+]?0[0_]*[1-7][0-7_]+$`)
 )
 
 // checkNumber returns an *Error for a number that may be meant as text, and whose characters would be lost: a postal code such
@@ -34,9 +35,9 @@ func checkNumber(n *yaml.Node) error {
 	return &Error{n.Line, fmt.Errorf("the value %s is ambiguous: write %[1]q for the text, or %s for the number", n.Value, digits), true}
 }
 
-// CheckInteger returns an error if the text of a whole number has a leading zero, with which parsers read the number as octal.
+// CheckInteger returns an error if a leading zero would change a whole number, because parsers then read the number as octal.
 func CheckInteger(text string) error {
-	if leadingZero.MatchString(text) {
+	if changedByOctal.MatchString(text) {
 		return fmt.Errorf("%s would be read as an octal number: remove the leading zero", text)
 	}
 	return nil

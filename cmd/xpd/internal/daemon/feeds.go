@@ -22,7 +22,7 @@ const (
 )
 
 func feedStore(d *daemon) loader.Store {
-	return loader.Store{DB: d.database, Now: time.Now, Forbidden: d.listPrivatePaths}
+	return loader.Store{DB: d.database, Now: time.Now, Forbidden: d.listPrivatePaths, Open: d.openFeedSource, TempDir: d.Dir}
 }
 
 // listPrivatePaths returns the paths with the node's data and secrets, which no feed may read.
@@ -36,21 +36,7 @@ func newFeeds(d *daemon) *loader.Runner {
 	return loader.New(loader.Options{
 		Store: feedStore(d), Rows: d.service.Store.Feeding(), Here: d.isPrimary, Tick: feedPollInterval, Logger: d.Logger, Registry: d.Registry,
 		TempDir: d.Dir, // The system's directory for temporary files may be in memory.
-		Open: func(o feedsource.Options) (loader.Source, error) {
-			file, err := credentials.Read(d.Keys)
-			if err != nil {
-				return nil, err
-			}
-			// Keys looks up one part of the feed's credentials in the credentials file.
-			o.Keys = func(part string) string {
-				found, _ := file.Get(o.Feed.KeyName(part)) // The source reports missing credentials itself.
-				return found[o.Feed.KeyName(part)]
-			}
-			// Patience is the timeout for a source that makes no progress.
-			o.Dir, o.Patience = d.Dir, feedSourceTimeout
-			o.Forbidden = d.listPrivatePaths()
-			return feedsource.Open(o)
-		},
+		Open:    d.openFeedSource,
 		Connect: func(ctx context.Context, role string) (*pgx.Conn, error) {
 			local, ok := d.agent.(*agent.Agent)
 			if !ok {
@@ -59,6 +45,22 @@ func newFeeds(d *daemon) *loader.Runner {
 			return connectLocally(ctx, local.Site(), cmp.Or(role, agent.AdminRole))
 		},
 	})
+}
+
+func (d *daemon) openFeedSource(o feedsource.Options) (loader.Source, error) {
+	file, err := credentials.Read(d.Keys)
+	if err != nil {
+		return nil, err
+	}
+	// Keys looks up one part of the feed's credentials in the credentials file.
+	o.Keys = func(part string) string {
+		found, _ := file.Get(o.Feed.KeyName(part)) // The source reports missing credentials itself.
+		return found[o.Feed.KeyName(part)]
+	}
+	// Patience is the timeout for a source that makes no progress.
+	o.Dir, o.Patience = d.Dir, feedSourceTimeout
+	o.Forbidden = d.listPrivatePaths()
+	return feedsource.Open(o)
 }
 
 // connectLocally connects through the Unix socket, which only root and PostgreSQL's OS user can access.

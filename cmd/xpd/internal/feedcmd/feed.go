@@ -25,7 +25,7 @@ type Feed struct {
 	Test     testFeedCmd     `cmd:"" help:"Test a feed file on a temporary database, without a cluster."`
 	Apply    applyFeedCmd    `cmd:"" aliases:"create,add" help:"Create or update a feed from a file." detail:"A feed with a schedule runs immediately."`
 	Show     showFeedCmd     `cmd:"" help:"Show a feed and its most recent source files."`
-	Run      runFeedCmd      `cmd:"" help:"Run a feed now, or reload a time range."`
+	Run      runFeedCmd      `cmd:"" help:"Run a feed now, reload a time range, or compare its orders."`
 	Pause    pauseFeedCmd    `cmd:"" help:"Pause a feed."`
 	Resume   resumeFeedCmd   `cmd:"" help:"Resume a paused, stopped or failing feed."`
 	Rejects  feedRejectsCmd  `cmd:"" help:"Print a feed's rejected rows as CSV."`
@@ -221,10 +221,16 @@ type runFeedCmd struct {
 
 	From string `placeholder:"TIME" help:"Reload the rows that changed at the source since this time: a UTC date (2026-12-01), a timestamp ('2026-12-01 14:05+01:00') or an age (36h)."`
 	To   string `placeholder:"TIME" help:"Reload only the rows that changed before this time. Takes the same formats as --from."`
+
+	DryRun bool `help:"Load nothing, and list the orders that differ between the feed's PostgreSQL query and xpd. The exit code is 2 if any order differs."`
+	Limit  int  `default:"20" placeholder:"N" help:"Number of different orders that --dry-run lists, up to 10,000."`
 }
 
 // Run requests a run of the feed.
 func (c *runFeedCmd) Run(ctx context.Context, s command.Streams) error {
+	if c.DryRun {
+		return withFeeds(c.ServiceFlags, s, func(f feedSession) error { return c.compareOrders(ctx, f) })
+	}
 	from, errFrom := command.ParseTimeFlag("--from", c.From)
 	to, errTo := command.ParseTimeFlag("--to", c.To)
 	if err := cmp.Or(errFrom, errTo); err != nil {
