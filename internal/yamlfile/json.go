@@ -102,7 +102,21 @@ func ToNode(v any) (*yaml.Node, error) {
 	if err != nil {
 		return nil, err
 	}
-	return Parse(needsEscape.ReplaceAllFunc(text, func(char []byte) []byte { return fmt.Appendf(nil, `\u%04x`, bytes.Runes(char)[0]) }))
+	n, err := Parse(needsEscape.ReplaceAllFunc(text, func(char []byte) []byte { return fmt.Appendf(nil, `\u%04x`, bytes.Runes(char)[0]) }))
+	if err == nil {
+		signExponents(n)
+	}
+	return n, err
+}
+
+// signExponents writes a number such as 1e3 as 1e+3, which ToJSON accepts.
+func signExponents(n *yaml.Node) {
+	if n.ShortTag() == "!!float" && bareExponent.MatchString(n.Value) {
+		n.Value = strings.NewReplacer("e", "e+", "E", "E+").Replace(n.Value)
+	}
+	for _, c := range n.Content {
+		signExponents(c)
+	}
 }
 
 // needsEscape matches the characters that JSON allows in a string, but that YAML rejects or reads as a line break.
@@ -118,9 +132,6 @@ func Write(w io.Writer, n *yaml.Node) error {
 
 func resetStyle(n *yaml.Node) {
 	n.Style = 0
-	if n.ShortTag() == "!!float" && bareExponent.MatchString(n.Value) { // A sign makes the number unambiguous for ToJSON.
-		n.Value = strings.NewReplacer("e", "e+", "E", "E+").Replace(n.Value)
-	}
 	// The encoder writes a block that starts with white space incorrectly.
 	if needsEscape.MatchString(n.Value) || strings.Contains(n.Value, "\n") && strings.ContainsAny(n.Value[:1], " \t\n") {
 		n.Style = yaml.DoubleQuotedStyle
