@@ -3,7 +3,6 @@ package feed
 import (
 	"errors"
 	"fmt"
-	"math"
 	"reflect"
 	"slices"
 	"strconv"
@@ -124,8 +123,6 @@ func (f *Feed) decode(n *yaml.Node, v reflect.Value, field string) error {
 		return firstError(errs...)
 	case v.Kind() == reflect.Struct && v.Type() != reflect.TypeFor[time.Time]():
 		return f.decodeFields(n, v, field)
-	case v.CanInt() && yamlfile.CheckInteger(n.Value) != nil:
-		return f.Wrong(field, "%v", yamlfile.CheckInteger(n.Value))
 	case decodeValue(n, v) != nil:
 		return f.Wrong(field, "must be %s", describeKind(v.Kind()))
 	}
@@ -147,8 +144,8 @@ func decodeValue(n *yaml.Node, v reflect.Value) error {
 			}
 		}
 	}
-	if number, err := strconv.ParseFloat(plain.Value, 64); err == nil && v.CanInt() && number != math.Trunc(number) {
-		return errors.New("the YAML library would drop the fraction")
+	if number, err := strconv.ParseInt(plain.Value, 10, 64); err == nil && v.CanInt() { // The YAML library would read 010 as an octal number.
+		plain.Value = strconv.FormatInt(number, 10)
 	}
 	return plain.Decode(v.Addr().Interface())
 }

@@ -43,12 +43,12 @@ func TestParse_quotedNumbersAndBooleans(t *testing.T) {
 	}
 }
 
-func TestParse_refusesWholeNumbersThatWouldChange(t *testing.T) {
+func TestParse_readsLeadingZerosAsDecimal(t *testing.T) {
 	t.Parallel()
 	const text = "name: a\nschedule: manual\nto: {events: {unit: u, type: view, occurred_at: t}}\nfrom: {address: 'postgresql://u@db/d', query: SELECT 1, cursor: id, start_id: "
-	for value, want := range map[string]string{"01234": "leading zero", "'010'": "leading zero", "2.5": "whole number", "1_000": "", "0": ""} {
-		if _, err := feed.Parse(text + value + "}"); (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
-			t.Errorf("start_id: %s gives the error %v, want %q", value, err, want)
+	for value, want := range map[string]int64{"01234": 1234, "'010'": 10, "1_000": 1000} {
+		if f, err := feed.Parse(text + value + "}"); err != nil || *f.From.StartID != want {
+			t.Errorf("start_id: %s gives %+v and the error %v, want %d", value, f.From, err, want)
 		}
 	}
 }

@@ -14,14 +14,14 @@ var (
 	decimalNumber = regexp.MustCompile(`^-?((0|[1-9]\d*)(\.\d*)?|\.\d+)([eE][-+]?\d+)?$`)
 	// bareExponent matches text such as the abbreviated hash 12e345. Programs write an exponent with a sign.
 	bareExponent = regexp.MustCompile(`^-?\d+[eE]\d+$`)
-	// changedByOctal matches the whole numbers whose octal and decimal values differ.
-	changedByOctal = regexp.MustCompile(`^[-+]?0[0_]*[1-7][0-7_]+$`)
+	// customaryNumber matches further ways in which people write quantities: 10_000, 1e6 and +0.5.
+	customaryNumber = regexp.MustCompile(`^(-?[1-9]\d{0,2}(_\d{3})+(\.\d+)?|-?[1-9][eE]\d\d?|\+(0|[1-9]\d*)\.\d+)$`)
 )
 
 // checkNumber returns an *Error for a number that may be meant as text, and whose characters would be lost: a postal code such
-// as 01234, a telephone number such as +4930123, or a code such as 0x1F, 1_000 or 1e3.
+// as 01234, a telephone number such as +4930123, or a code such as 0x1F, 2027_01 or 12e34.
 func checkNumber(n *yaml.Node) error {
-	if decimalNumber.MatchString(n.Value) && !bareExponent.MatchString(n.Value) {
+	if decimalNumber.MatchString(n.Value) && !bareExponent.MatchString(n.Value) || customaryNumber.MatchString(n.Value) {
 		return nil
 	}
 	digits := strings.ReplaceAll(n.Value, "_", "")
@@ -33,14 +33,6 @@ func checkNumber(n *yaml.Node) error {
 		return nil // The conversion reports a number that is too large or not finite.
 	}
 	return &Error{n.Line, fmt.Errorf("the value %s is ambiguous: write %[1]q for the text, or %s for the number", n.Value, digits), true}
-}
-
-// CheckInteger returns an error if a leading zero would change a whole number, because parsers then read the number as octal.
-func CheckInteger(text string) error {
-	if changedByOctal.MatchString(text) {
-		return fmt.Errorf("%s would be read as an octal number: remove the leading zero", text)
-	}
-	return nil
 }
 
 // checkComment returns an *Error if a field has no value because its text starts with #, as in color: #fff.

@@ -181,11 +181,6 @@ func Plain(n *yaml.Node) any {
 // checkValue returns an error if the flag does not accept value. It leaves the flag unchanged.
 func checkValue(f *kong.Flag, value any) error {
 	target := reflect.New(f.Target.Type()).Elem()
-	if text, ok := value.(string); ok && (target.CanInt() || target.CanUint()) {
-		if err := yamlfile.CheckInteger(text); err != nil {
-			return err
-		}
-	}
 	set := f.Set
 	defer func() { f.Set = set }()
 	return f.Parse(kong.Scan().PushTyped(value, kong.FlagValueToken), target)

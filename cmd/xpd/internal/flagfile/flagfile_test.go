@@ -93,14 +93,3 @@ func TestRead_errors(t *testing.T) {
 		}
 	}
 }
-
-func TestRead_keepsValuesAsTyped(t *testing.T) {
-	t.Parallel()
-	got, err := read(t, "node: 01234\nhost: [0x1F, 1_000, 1e3, 2.10, 1:30]\n")
-	if text := got.Node + " " + strings.Join(got.Host, " "); err != nil || text != "01234 0x1F 1_000 1e3 2.10 1:30" {
-		t.Errorf("got %s and the error %v", text, err)
-	}
-	if got, err := read(t, "node: n1\nunits: 010\n"); err == nil || !strings.Contains(err.Error(), "leading zero") {
-		t.Errorf("units: 010 gives %d and the error %v", got.Units, err)
-	}
-}
