@@ -12,8 +12,8 @@ class Product(NamedTuple):
 
 
 PRODUCTS = {
-    "sencha": Product("Sencha", "Steamed green tea, 100 g", Decimal("12.50"), "#5b8c51"),
-    "assam": Product("Assam", "Malty black tea, 250 g", Decimal("9.90"), "#9c4a2f"),
-    "oolong": Product("Oolong", "Roasted and floral, 100 g", Decimal("18.00"), "#b9852f"),
-    "jasmine": Product("Jasmine", "Scented green pearls, 100 g", Decimal("21.75"), "#4f7f95"),
+    "sencha": Product("Sencha", "Green tea, 100 g", Decimal("12.50"), "#5b8c51"),
+    "assam": Product("Assam", "Black tea, 250 g", Decimal("9.90"), "#9c4a2f"),
+    "oolong": Product("Oolong", "Roasted tea, 100 g", Decimal("18.00"), "#b9852f"),
+    "jasmine": Product("Jasmine", "Scented tea, 100 g", Decimal("21.75"), "#4f7f95"),
 }
