@@ -3,8 +3,7 @@ package shop
 import (
 	"context"
 	"fmt"
-	"io"
-	"log"
+	"log/slog"
 	"net/http"
 	"net/http/httptest"
 	"net/http/httputil"
@@ -91,7 +90,7 @@ func (d *deployment) install(t *testing.T, file, text, replacement string) {
 // cannot write the table in between.
 func (d *deployment) releaseRename(t *testing.T) {
 	t.Helper()
-	d.install(t, "shop/models.py", "", "")
+	d.install(t, "shop/models.py", "", "") // unchanged
 	if output := d.shell.run(t, "./manage.py", "migrate"); !strings.Contains(output, "0004_rename_created_at... OK") {
 		t.Fatalf("the migration did not rename the column:\n%s", output)
 	}
@@ -141,7 +140,7 @@ func newNetwork(t *testing.T, nodes []string) *network {
 		forward := &httputil.ReverseProxy{
 			Rewrite:      func(r *httputil.ProxyRequest) { r.SetURL(target) },
 			ErrorHandler: func(http.ResponseWriter, *http.Request, error) { panic(http.ErrAbortHandler) },
-			ErrorLog:     log.New(io.Discard, "", 0),
+			ErrorLog:     slog.NewLogLogger(slog.DiscardHandler, slog.LevelError),
 		}
 		proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			if n.isCut.Load() {

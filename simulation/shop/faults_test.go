@@ -23,6 +23,7 @@ const outage = 30 * time.Second
 // Through restarts of the edges, an outage of the cluster and a column rename, a flag at 100 % never falls back, no merge is lost,
 // and the report equals the shop's tables.
 func TestShop_survivesFaults(t *testing.T) {
+	t.Parallel()
 	faulttest.Slow(t)
 	d := deploy(t)
 	isOnline := func(s edgeproc.Status) bool { return s.Online }
@@ -41,7 +42,7 @@ func TestShop_survivesFaults(t *testing.T) {
 		testkit.NoError(t, d.cluster.KillNode(newContext(t), node.ID))
 	}
 	d.network.cut()
-	time.Sleep(outage)
+	time.Sleep(outage) //nolint:forbidigo // the length of the outage is the fault
 	for _, node := range d.cluster.Members() {
 		testkit.NoError(t, d.cluster.StartNode(node.ID))
 	}

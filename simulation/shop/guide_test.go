@@ -23,6 +23,7 @@ var (
 
 // The guide's commands work as they are printed, on other ports, and print the guide's samples.
 func TestGuide(t *testing.T) {
+	t.Parallel()
 	faulttest.Slow(t)
 	steps := guideStep.FindAllStringSubmatch(string(testkit.Must(os.ReadFile(checkoutDir+"/docs/first-experiment.md"))(t)), -1)
 	if len(steps) < 3 || steps[0][1] != "make run\n" || steps[1][1] != "make shop\n" {

@@ -27,7 +27,7 @@ type shell struct {
 	env []string
 }
 
-// newShell adds variables to the environment, and removes the variables that could send requests elsewhere.
+// newShell adds variables to the environment, and removes the variables that could send requests elsewhere. XPD_PG and XPD_PG_BIN stay.
 func newShell(dir string, variables ...string) shell {
 	env := slices.DeleteFunc(os.Environ(), regexp.MustCompile(`^(XPD_[^P]|PG|DJANGO_|DATABASE_URL=|MAKE|SHOP|(?i:\w+_proxy=))`).MatchString)
 	return shell{dir, slices.Concat(env, []string{"PYTHONDONTWRITEBYTECODE=1"}, variables)}

@@ -46,8 +46,13 @@ func startTraffic(t *testing.T, shopURL string) *traffic {
 	var group sync.WaitGroup
 	repeat := func(pause time.Duration, visit func()) {
 		group.Go(func() {
-			for ; running.Err() == nil; time.Sleep(pause) {
-				visit()
+			for {
+				select {
+				case <-running.Done():
+					return
+				case <-time.After(pause):
+					visit()
+				}
 			}
 		})
 	}
