@@ -50,7 +50,9 @@ func TestShop_survivesFaults(t *testing.T) {
 
 	// Sign-ins need the database, so only now can merges arrive at edges that reach no node. The merges must survive a restart too.
 	d.awaitEdges(t, func(s edgeproc.Status) bool { return !s.Online })
+	earlierSignIns := tr.signIns.Load()
 	tr.awaitShopping(t, "after the outage, with the edges still cut off")
+	awaitSpooledMerges(t, d, tr.signIns.Load()-earlierSignIns)
 	for _, e := range d.edges {
 		e.restart(t)
 	}
@@ -76,6 +78,19 @@ func TestShop_survivesFaults(t *testing.T) {
 	if !maps.Equal(got, want) {
 		t.Errorf("the tables and the pages give %+v", want)
 	}
+}
+
+// awaitSpooledMerges fails unless the edges' spools get that many merges. Without this check, a merge that is not durable could
+// pass, because a retried request can outlast the cut.
+func awaitSpooledMerges(t *testing.T, d *deployment, want int64) {
+	t.Helper()
+	testkit.AwaitContext(t, "the edges have spooled the merges of the sign-ins", func(ctx context.Context) bool {
+		spooled := 0
+		for _, e := range d.edges {
+			spooled += testkit.Must(e.Status(ctx))(t).Merges
+		}
+		return int64(spooled) >= want
+	})
 }
 
 // awaitDelivery waits until the spools and the SQL queue are empty.
