@@ -210,9 +210,9 @@ func TestApply_conflictsWithKillSwitchesAndOutcomes(t *testing.T) {
 	const export = `{%s "exported":["flag f"],"flags":[{"key":"f","default":%t}]}`
 	for request, c := range map[string]struct{ body, want string }{
 		"POST /v1/flags/f/switch-off":          {"", "switched off"},
-		"POST /v1/experiments/test/switch-off": {"", "new of the experiment test is switched off"},
-		"POST /v1/experiments/test/stop":       {"{}", "was not shipped"},
-		"POST /v1/experiments/test/ship":       {`{"treatment":"new","percent":0}`, "is not fully rolled out"},
+		"POST /v1/experiments/test/switch-off": {"", "a change of the experiment test has stopped"},
+		"POST /v1/experiments/test/stop":       {"{}", "from giving true"},
+		"POST /v1/experiments/test/ship":       {`{"treatment":"new","percent":0}`, "from giving true"},
 	} {
 		o := newTeamNode(t)
 		o.want(200, "ann", applyRoute, fmt.Sprintf(export, "", false))
@@ -276,4 +276,53 @@ func TestApply_remembersAResolvedConflictAfterTheApproval(t *testing.T) {
 	o.want(200, "ann", applyRoute, request(`"prefer":"cluster",`, 50), `"waiting"`)
 	o.want(200, "bob", "POST /v1/flags/f/approve", fmt.Sprintf(`{"proposal":%d}`, testkit.Must(o.Store.Flags().Get(t.Context(), "f"))(t).Proposal.ID))
 	o.want(200, "ann", applyRoute, request("", 50), `"steps":[]`, `"kept"`)
+}
+
+func TestApply_waitingChangeCannotUndoALaterDecision(t *testing.T) {
+	t.Parallel()
+	const export = `{%s "exported":["flag f"],"flags":[{"key":"f","default":%t}]}`
+	for request, body := range map[string]string{"POST /v1/flags/f/switch-off": "", "POST /v1/experiments/test/stop": "{}"} {
+		o := newTeamNode(t)
+		o.want(200, "ann", applyRoute, fmt.Sprintf(export, "", false))
+		o.createExperimentOn("ann", "test", "", "f", "false", "true")
+		o.want(200, "ann", "POST /v1/experiments/test/start", "")
+		o.guardEverything()
+		o.want(200, "ann", applyRoute, fmt.Sprintf(export, "", true), `"waiting"`)
+		o.want(200, "bob", request+"?reason=errors", body)
+		o.want(200, "bob", "GET /v1/flags/f", "", "undoes a decision by bob")
+		approval := fmt.Sprintf(`{"proposal":%d}`, testkit.Must(o.Store.Flags().Get(t.Context(), "f"))(t).Proposal.ID)
+		o.want(409, "bob", "POST /v1/flags/f/approve", approval, "a decision by bob", "(errors)")
+		o.want(409, "ann", applyRoute, fmt.Sprintf(export, "", true), "changed here by bob")
+		o.want(200, "ann", applyRoute, fmt.Sprintf(export, `"prefer":"cluster",`, true), "withdraw the waiting change of flag f")
+	}
+}
+
+func TestApply_namesAnEarlierRejection(t *testing.T) {
+	t.Parallel()
+	const export = `{"merge":true,"segments":[{"key":"g","rule":%q}],
+		"flags":[{"key":"f","default":false,"rules":[{"when":"segment('g')","value":true,"percent":%d}]}]}`
+	o := newTeamNode(t)
+	o.want(200, "ann", applyRoute, fmt.Sprintf(export, "age > 50", 10))
+	o.guardEverything()
+	o.want(200, "ann", applyRoute, fmt.Sprintf(export, "age > 50", 20), `"waiting"`)
+	o.want(204, "bob", "DELETE /v1/flags/f/proposal?reason=load", "")
+	o.want(200, "ann", applyRoute, fmt.Sprintf(export, "age > 50", 20), "the same change was rejected by bob", "(load)")
+	o.want(200, "bob", "GET /v1/flags/f", "", "the same change was rejected by bob")
+
+	o.want(200, "ann", applyRoute, fmt.Sprintf(export, "age > 5", 10), `"waiting"`)
+	id := testkit.Must(o.Store.Impacts().ListRequests(t.Context()))(t)[0].ID
+	o.want(204, "bob", fmt.Sprintf("POST /v1/change-requests/%d/reject?reason=legal", id), "")
+	o.want(200, "ann", applyRoute, fmt.Sprintf(export, "age > 5", 10), "the same change was rejected by bob", "(legal)")
+	o.want(200, "bob", "GET /v1/change-requests", "", "the same change was rejected by bob")
+}
+
+func TestApply_warnsOfTheEndOfAnApproval(t *testing.T) {
+	t.Parallel()
+	const file = `{"layers":[{"key":"l","unit_type":"user"}],"experiments":[{"key":"e","layer":"l",
+		"treatments":[{"key":"a","control":true,"weight":1},{"key":"b","weight":%d}]}]}`
+	o := newTeamNode(t)
+	o.want(200, "ann", applyRoute, fmt.Sprintf(file, 1))
+	o.guardEverything()
+	o.want(200, "bob", "PUT /v1/experiments/e/agreement 1", "")
+	o.want(200, "ann", previewRoute, fmt.Sprintf(file, 2), "ends the experiment's approval")
 }

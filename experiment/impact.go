@@ -17,6 +17,8 @@ type Impact struct {
 	Canceled []CanceledReview `json:"canceled,omitempty"`
 	// A warning that the change ends a kill switch or a pause that a guardrail has caused, with the guardrail's reason.
 	Guardrail string `json:"guardrail,omitempty"`
+	// What the approver of a waiting change should know, such as an earlier rejection of the same change.
+	Warnings []string `json:"warnings,omitempty"`
 }
 
 // CanceledReview is a change request, or else the approval of an experiment or the proposal for a flag, that another change ends.

@@ -25,7 +25,7 @@ func TestPromotion_keepsDecisions(t *testing.T) {
 	counts := map[string]int{}
 	t.Cleanup(func() {
 		t.Log(counts)
-		for _, kind := range []string{"rollback", "withdrawal", "revert", "ship", "deletion", "conflict", "kept", "moved user"} {
+		for _, kind := range []string{"rollback", "withdrawal", "revert", "ship", "deletion", "conflict", "kept", "moved user", "exclusion", "offer", "stale export"} {
 			if counts[kind] == 0 && counts["seed"] >= 4 {
 				t.Errorf("the histories have no %s", kind)
 			}
@@ -35,6 +35,7 @@ func TestPromotion_keepsDecisions(t *testing.T) {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			t.Parallel()
 			w := &promotionWorld{Rand: rand.New(rand.NewPCG(seed, 96)), t: t, staging: newEnvironment(t), production: newEnvironment(t), counts: map[string]int{"seed": 1}}
+			w.losses = map[loss]string{}
 			w.run(t.TempDir())
 			mu.Lock()
 			defer mu.Unlock()
@@ -60,6 +61,13 @@ func (w *promotionWorld) run(dir string) {
 		w.promote(dir)
 		for range w.IntN(5) {
 			w.editProduction()
+		}
+		if w.IntN(4) == 0 {
+			own := w.t.TempDir()
+			w.counts["stale export"]++
+			w.t.Log("production applies its own export")
+			w.production.xpd("export " + own)
+			w.production.xpd("apply --yes -f " + own)
 		}
 	}
 }
@@ -88,6 +96,14 @@ func (w *promotionWorld) promote(dir string) {
 			}
 		}
 		change = testkit.Must(manifest.Preview(ctx, production.api, want, manifest.Options{Prefer: prefer}))(t)
+		for _, step := range change.Steps {
+			for _, f := range step.Impact.Flags {
+				if slices.ContainsFunc(step.Warnings, func(w string) bool { return strings.HasPrefix(w, "replaces: ") }) {
+					w.forgetLosses(f.Flag)
+					w.forget("flag " + f.Flag)
+				}
+			}
+		}
 	}
 	if now := production.listVersions(); now != versions {
 		t.Fatalf("a preview or a refused apply has changed the versions from %s to %s", versions, now)
@@ -131,7 +147,11 @@ func (w *promotionWorld) checkDecisions(values [sampleUsers]map[string]experimen
 			w.t.Errorf("the promotion has undone the %s of %s", d.text, d.object)
 		}
 	}
-	w.decisions = slices.DeleteFunc(w.decisions, func(d decision) bool { return d.isAgreed != nil && d.isAgreed() })
+	for l, kind := range w.losses {
+		if values[l.user][l.flag] == l.value {
+			w.t.Errorf("user %d gets %v from %s again, after the %s on production", l.user, l.value.Any(), l.flag, kind)
+		}
+	}
 	for user := 0; user < sampleUsers; user += 4 {
 		for key, v := range values[user] {
 			if v.Any() != "off" {

@@ -1,10 +1,13 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"net/http"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/xpd-platform/xpd/client"
@@ -93,17 +96,25 @@ type decision struct {
 	object, text string
 	flag         string      // the flag of a withdrawal, whose shipped rule can serve the treatment too
 	holds        func() bool // in production
-	isAgreed     func() bool // staging has made the same decision, so that staging may reverse it later; may be nil
 }
 
-// promotionWorld edits two environments at random. Every rule and treatment has a value of its own, so the users' values show which
-// of them are in effect.
+// loss is a value that a decision on production has taken from a sample user.
+type loss struct {
+	user  int
+	flag  string
+	value experiment.Value
+}
+
+// promotionWorld edits two environments at random. Most rules and treatments have a value of their own, so the users' values show
+// which of them are in effect.
 type promotionWorld struct {
 	*rand.Rand
 
 	t                   *testing.T
 	staging, production environment
 	decisions           []decision
+	losses              map[loss]string // the kind of decision
+	offered             string          // the values that offerLostValue has served in a second way
 	names               int
 	counts              map[string]int
 }
@@ -157,7 +168,7 @@ func (w *promotionWorld) pickExperiment(e environment, states ...experiment.Stat
 }
 
 func (w *promotionWorld) editStaging() {
-	switch f, i := w.pickRule(w.staging); w.IntN(12) {
+	switch f, i := w.pickRule(w.staging); w.IntN(15) {
 	case 0:
 		w.addFlag()
 	case 1, 2:
@@ -167,6 +178,8 @@ func (w *promotionWorld) editStaging() {
 		w.staging.putFlag(f)
 	case 4, 5, 6:
 		w.advanceStagingExperiment()
+	case 8, 9, 10:
+		w.offerLostValue()
 	case 7:
 		if segments := testkit.Must(w.staging.api.Targets().Segments(w.t.Context()))(w.t); len(segments) > 0 {
 			w.staging.send("PUT /v1/segments/"+segments[w.IntN(len(segments))].Key, fmt.Sprintf(`{"rule": "age < %d"}`, 20+w.IntN(40)), http.StatusOK)
@@ -184,6 +197,24 @@ func (w *promotionWorld) editStaging() {
 		}
 		w.staging.putFlag(f)
 	}
+}
+
+// offerLostValue serves a value on staging that production has taken, through a new rule or a domain.
+func (w *promotionWorld) offerLostValue() {
+	losses := slices.SortedFunc(maps.Keys(w.losses), func(a, b loss) int { return cmp.Compare(a.value.Literal(), b.value.Literal()) })
+	if len(losses) == 0 {
+		return
+	}
+	l := losses[w.IntN(len(losses))]
+	w.offered += l.value.Literal()
+	if w.counts["offer"]++; w.IntN(3) == 0 {
+		w.staging.applyText(fmt.Sprintf(`domains: [{key: half, slots: [{from: 0, to: 5000}], values: {%s: %s}}]`, l.flag, l.value.Literal()))
+		return
+	}
+	f, rule := w.staging.findFlag(l.flag).FlagDefinition, w.newRule()
+	rule.Value = l.value
+	f.Rules = slices.Insert(f.Rules, 1+w.IntN(len(f.Rules)), rule)
+	w.staging.putFlag(f)
 }
 
 // addExperiment adds a draft in a new layer, directly below the exclusion of f.
@@ -215,7 +246,6 @@ func (w *promotionWorld) advanceStagingExperiment() {
 }
 
 func (w *promotionWorld) decide(kind string, d decision) {
-	w.counts[kind]++
 	d.text = kind + " " + d.text
 	if w.t.Log("production:", d.object, d.text); !d.holds() {
 		w.t.Fatalf("the decision %s has no effect", d.text)
@@ -223,18 +253,44 @@ func (w *promotionWorld) decide(kind string, d decision) {
 	w.decisions = append(w.decisions, d)
 }
 
+func (w *promotionWorld) forgetLosses(flag string) {
+	maps.DeleteFunc(w.losses, func(l loss, _ string) bool { return l.flag == flag })
+}
+
 func (w *promotionWorld) forget(object string) {
 	w.decisions = slices.DeleteFunc(w.decisions, func(d decision) bool { return d.object == object || "flag "+d.flag == object })
 }
 
+// observe calls edit, and updates the losses by comparing what the users get. kind is empty for an edit that is no decision.
+func (w *promotionWorld) observe(kind string, edit func()) {
+	before := w.production.serve()
+	edit()
+	w.counts[kind]++
+	for user, values := range w.production.serve() {
+		for _, flag := range slices.Sorted(maps.Keys(values)) {
+			from, to := before[user][flag], values[flag]
+			isLaunch := kind == "" || kind == "ship" && !strings.HasPrefix(fmt.Sprint(from.Any()), "test")
+			if delete(w.losses, loss{user, flag, to}); from != to && from.Any() != "off" && !isLaunch {
+				w.losses[loss{user, flag, from}] = kind
+			}
+		}
+	}
+}
+
 func (w *promotionWorld) editProduction() {
 	f, i := w.pickRule(w.production)
-	switch choice := w.IntN(10); {
+	switch choice := w.IntN(14); {
+	case f.Key != "" && w.production.findFlag(f.Key).SwitchedOff && choice > 6:
+		w.observe("", func() { w.production.xpd("flag switch-on " + f.Key) })
 	case choice < 2 && i >= 0:
-		w.rollBack(f, i)
+		w.observe("rollback", func() { w.rollBack(f, i) })
+	case choice < 7 && choice > 2 && f.Key != "":
+		w.takeValues(f)
 	case choice == 2 && f.Key != "" && len(w.production.findFlag(f.Key).Experiments) == 0 && len(w.staging.findFlag(f.Key).Experiments) == 0:
 		w.production.xpd("flag delete --force " + f.Key)
 		w.forget("flag " + f.Key)
+		w.forgetLosses(f.Key)
+		w.counts["deletion"]++
 		w.decide("deletion", decision{object: "flag " + f.Key, holds: func() bool { return w.production.findFlag(f.Key).Key == "" }})
 	default:
 		if e, ok := w.pickExperiment(w.production, experiment.StateDraft, experiment.StateRunning); ok {
@@ -243,9 +299,35 @@ func (w *promotionWorld) editProduction() {
 	}
 }
 
+// takeValues makes a decision of a kind that only the losses check.
+func (w *promotionWorld) takeValues(f experiment.FlagDefinition) {
+	production := w.production
+	segments := testkit.Must(production.api.Targets().Segments(w.t.Context()))(w.t)
+	stopped, hasStopped := w.pickExperiment(production, experiment.StateStopped)
+	choice := w.IntN(5)
+	w.t.Log("production: takes values of", f.Key, "in the way", choice)
+	switch {
+	case choice == 0:
+		w.observe("kill switch", func() { production.xpd("flag switch-off " + f.Key) })
+	case choice == 1 && len(segments) > 0:
+		key, rule := segments[w.IntN(len(segments))].Key, fmt.Sprintf(`{"rule": "age == %d"}`, w.IntN(60))
+		w.observe("segment", func() { production.send("PUT /v1/segments/"+key, rule, http.StatusOK) })
+	case choice == 2 && hasStopped && stopped.Outcome.Ship == "":
+		w.observe("", func() { production.xpd("experiment archive " + stopped.Key) })
+	case choice == 3:
+		rule := w.newRule()
+		rule.When = ""
+		f.Rules = slices.Insert(f.Rules, 1, rule)
+		w.observe("", func() { production.putFlag(f) })
+		w.observe("own rollout", func() { w.rollBack(f, 1) })
+	default:
+		f.Rules = slices.Insert(f.Rules, 1, experiment.FlagRule{When: fmt.Sprint("age > ", 30+w.IntN(20)), Value: toValue("off")})
+		w.observe("exclusion", func() { production.putFlag(f) })
+	}
+}
+
 // rollBack sets a rule to 0 %, in the console's way or with a hand-written file.
 func (w *promotionWorld) rollBack(f experiment.FlagDefinition, i int) {
-	value := f.Rules[i].Value
 	if *f.Rules[i].Percent == 0 {
 		return
 	}
@@ -256,11 +338,7 @@ func (w *promotionWorld) rollBack(f experiment.FlagDefinition, i int) {
 		r.Flags = []experiment.FlagDefinition{f}
 		testkit.Must(w.production.api.ApplyDefinitions(w.t.Context(), r))(w.t)
 	}
-	isActive := func(r experiment.FlagRule) bool { return r.Value == value && *r.Percent > 0 }
-	w.decide("rollback", decision{
-		object: "flag " + f.Key, text: value.Literal(), holds: func() bool { return !w.production.isServing(fmt.Sprint(value.Any())) },
-		isAgreed: func() bool { return !slices.ContainsFunc(w.staging.findFlag(f.Key).Rules, isActive) },
-	})
+	w.t.Log("production: rolls back", f.Key, f.Rules[i].Describe())
 }
 
 func (w *promotionWorld) advanceProductionExperiment(e client.Experiment) {
@@ -268,22 +346,24 @@ func (w *promotionWorld) advanceProductionExperiment(e client.Experiment) {
 	for flag = range e.Treatments[1].Values {
 		break
 	}
+	isOffered := strings.Contains(w.offered, e.Key+"-") // Other users may then have the value already.
 	lacks := func(treatment string) func() bool {
-		return func() bool { return !w.production.isServing(e.Key + "-" + treatment) }
+		return func() bool { return isOffered || !w.production.isServing(e.Key+"-"+treatment) }
 	}
 	switch choice := w.IntN(4); {
 	case w.production.findFlag(flag).Key == "":
 	case e.State == experiment.StateDraft:
-		w.production.xpd("experiment start " + e.Key)
+		w.observe("", func() { w.production.xpd("experiment start " + e.Key) })
 	case choice < 2:
 		e.Treatments[1].Emptied, e.Treatments[1].Weight = true, 0
-		testkit.Must(w.production.api.ReviseExperiment(experiment.WithNote(w.t.Context(), experiment.Note{AcceptBias: true}), e.Definition, e.Version))(w.t)
+		ctx := experiment.WithNote(w.t.Context(), experiment.Note{AcceptBias: true})
+		w.observe("withdrawal", func() { testkit.Must(w.production.api.ReviseExperiment(ctx, e.Definition, e.Version))(w.t) })
 		w.decide("withdrawal", decision{object: "experiment " + e.Key, flag: flag, holds: lacks("b")})
 	case choice == 2:
-		w.production.xpd("experiment stop " + e.Key + " --serve-nothing")
+		w.observe("revert", func() { w.production.xpd("experiment stop " + e.Key + " --serve-nothing") })
 		w.decide("revert", decision{object: "flag " + flag, text: e.Key, holds: func() bool { return lacks("b")() && lacks("c")() }})
 	default:
-		w.production.xpd("experiment ship " + e.Key + " c 100")
+		w.observe("ship", func() { w.production.xpd("experiment ship " + e.Key + " c 100") })
 		w.decide("ship", decision{object: "flag " + flag, text: e.Key, holds: func() bool {
 			rule, ships := w.production.findFlag(flag).ShippedRule(e.Key)
 			return ships && rule.Value.Any() == e.Key+"-c" && lacks("b")()

@@ -25,6 +25,7 @@ type ChangeSet struct {
 		Past
 		Targets
 		SharedMetrics
+		Review(ctx context.Context, key string) (experiment.Review, error)
 	}
 	Flags Flags
 

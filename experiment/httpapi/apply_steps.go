@@ -29,8 +29,10 @@ type applier struct {
 	request wire.ApplyRequest
 
 	cluster applyplan.Cluster // before the steps
-	pending []applyplan.Step  // the steps that have not taken effect
-	stopped []string          // the keys of the experiments that the steps have stopped
+	merged  promotion.Result
+	held    []string         // the objects of which a step was left out, because it would have lifted a hold
+	pending []applyplan.Step // the steps that have not taken effect
+	stopped []string         // the keys of the experiments that the steps have stopped
 	result  wire.ApplyResult
 }
 
@@ -52,22 +54,19 @@ func (a *applier) apply(ctx context.Context, id uuid.UUID) (err error) {
 	if err != nil {
 		return err
 	}
-	merged, err := a.mergeRequest(ctx, records)
-	if err != nil {
+	if a.merged, err = a.mergeRequest(ctx, records); err != nil {
 		return err
 	}
-	if a.result = (wire.ApplyResult{Steps: []wire.ApplyStep{}, Kept: merged.Kept, Conflicts: merged.Conflicts}); len(merged.Conflicts) > 0 {
-		return refuseConflicts(ctx, merged.Conflicts)
+	a.result = wire.ApplyResult{Steps: []wire.ApplyStep{}}
+	setbacks, err := a.takeSteps(ctx) // Even after a conflict, because only the steps show which holds the set would lift.
+	if conflicts := a.merged.Conflicts; len(conflicts) > 0 && (err == nil || findRefusal(err) != nil) {
+		a.result = wire.ApplyResult{Steps: []wire.ApplyStep{}, Kept: a.merged.Kept, Conflicts: conflicts}
+		return refuseConflicts(ctx, conflicts)
 	}
-	steps, err := applyplan.Plan(a.cluster, merged.Set)
-	if err != nil {
-		return describeFailure("", err)
-	}
-	setbacks, err := a.takeSteps(ctx, steps, merged.Replaced)
-	if err != nil {
+	if a.result.Kept = a.merged.Kept; err != nil {
 		return err
 	}
-	if err := a.withdrawAbandoned(ctx, merged.ListAbandoned(setbacks)); err != nil {
+	if err := a.withdrawAbandoned(ctx, a.merged.ListAbandoned(setbacks)); err != nil {
 		return err
 	}
 	if err := a.summarize(ctx); err != nil || experiment.NoteOf(ctx).DryRun {
@@ -76,7 +75,7 @@ func (a *applier) apply(ctx context.Context, id uuid.UUID) (err error) {
 	mayChange := func(kind, owner string) bool {
 		return checkKindRole(ctx, kind) == nil && access.CheckOwner(ctx, "", owner) == nil
 	}
-	if err := tx.WriteRecords(ctx, merged.ListRecords(records, setbacks, mayChange)); err != nil || len(a.result.Steps) == 0 {
+	if err := tx.WriteRecords(ctx, a.merged.ListRecords(records, setbacks, mayChange)); err != nil || len(a.result.Steps) == 0 {
 		return err
 	}
 	return tx.SaveReceipt(ctx, id, a.result)
@@ -100,21 +99,28 @@ func (a *applier) mergeRequest(ctx context.Context, records []promotion.Record) 
 
 // takeSteps adds the steps to the result, and returns the setbacks by object. It refuses a set that would run into the request's timeout,
 // because clients would repeat such a request.
-func (a *applier) takeSteps(ctx context.Context, steps []applyplan.Step, replaced map[string][]wire.Divergence) (map[string]promotion.Setback, error) {
+func (a *applier) takeSteps(ctx context.Context) (map[string]promotion.Setback, error) {
+	steps, err := applyplan.Plan(a.cluster, a.merged.Set)
+	if err != nil {
+		return nil, describeFailure("", err)
+	}
 	start, setbacks := time.Now(), map[string]promotion.Setback{}
 	for i, step := range steps {
 		if time.Since(start) > maxStepsDuration {
 			return nil, problem.WrapInvalid(fmt.Errorf("nothing was changed, because only %d of the %d steps fit into %s: apply fewer files at a time",
 				i, len(steps), maxStepsDuration))
 		}
-		taken, err := a.attemptStep(ctx, step)
+		taken, err := a.respectHolds(ctx, step)
+		if err == nil && taken.Outcome == "" {
+			continue
+		}
 		if err == nil && a.request.IsMerged(step.Object()) {
 			err = checkBiasAccepted(ctx, taken.Impact)
 		}
 		if err != nil {
 			return nil, describeFailure(step.What(), err)
 		}
-		taken.Warnings = append(a.warnAboutReplaced(step, replaced), taken.Warnings...)
+		taken.Warnings = append(a.warnAboutReplaced(step), taken.Warnings...)
 		a.result.Steps = append(a.result.Steps, taken)
 		if _, hasSetback := setbacks[step.Object()]; hasSetback || taken.Outcome == wire.StepApplied {
 			continue
@@ -187,15 +193,15 @@ func refuseConflicts(ctx context.Context, conflicts []wire.Divergence) error {
 }
 
 // warnAboutReplaced returns a warning for each change of the cluster that the object's first step replaces.
-func (a *applier) warnAboutReplaced(step applyplan.Step, replaced map[string][]wire.Divergence) (out []string) {
+func (a *applier) warnAboutReplaced(step applyplan.Step) (out []string) {
 	advice := wire.MergeAdvice
 	if a.request.IsMerged(step.Object()) {
 		advice = ""
 	}
-	for _, d := range replaced[step.Object()] {
+	for _, d := range a.merged.Replaced[step.Object()] {
 		out = append(out, "replaces: "+d.Describe()+advice)
 	}
-	delete(replaced, step.Object())
+	delete(a.merged.Replaced, step.Object())
 	return out
 }
 
@@ -231,10 +237,35 @@ func (a *applier) summarize(ctx context.Context) error {
 	return nil
 }
 
-// attemptStep takes a step, unless the step has to wait for a pending step.
-func (a *applier) attemptStep(ctx context.Context, step applyplan.Step) (out wire.ApplyStep, _ error) {
+// respectHolds is attemptStep, but leaves out the changes that would lift a hold, unless the file is preferred. The result is empty if
+// nothing remains of the step.
+func (a *applier) respectHolds(ctx context.Context, step applyplan.Step) (wire.ApplyStep, error) {
+	if slices.Contains(a.held, step.Object()) && step.IsTransition() { // The transition may need the change that was left out.
+		return wire.ApplyStep{}, nil
+	}
+	taken, lifted, err := a.attemptStep(ctx, step)
+	if err != nil || len(lifted) == 0 {
+		return taken, err
+	}
+	if a.merged.AddLifted(step.Object(), lifted); taken.Outcome != "" {
+		return taken, nil
+	}
+	a.held = append(a.held, step.Object())
+	if rest, remains := promotion.KeepValues(step, a.cluster); remains {
+		taken, _, err = a.attemptStep(ctx, rest)
+	}
+	return taken, err
+}
+
+// attemptStep takes a step, unless the step has to wait for a pending step. It also returns the holds that a merged step lifts. Unless the
+// file is preferred, such a step is undone, and has an empty result.
+func (a *applier) attemptStep(ctx context.Context, step applyplan.Step) (out wire.ApplyStep, lifted []impact.Hold, _ error) {
 	if err := checkKindRole(ctx, step.Kind); err != nil {
-		return out, err
+		return out, nil, err
+	}
+	var merged promotion.MergedStep
+	if a.request.IsMerged(step.Object()) {
+		ctx = promotion.WithMergedStep(ctx, &merged)
 	}
 	err := a.set.Transaction.Attempt(ctx, func() (keep bool, err error) {
 		out, err = a.takeStep(ctx, step)
@@ -242,14 +273,25 @@ func (a *applier) attemptStep(ctx context.Context, step applyplan.Step) (out wir
 			out = wire.ApplyStep{What: out.What, Changes: out.Changes, Outcome: wire.StepDeferred, Warnings: []string{"approval: " + reason}}
 			return false, nil
 		}
-		return true, err
+		if lifted = merged.Lifted; err == nil && len(lifted) > 0 && a.request.Prefer == "" {
+			var id int64
+			id, err = a.set.Transaction.FindPending(ctx, step.Kind, step.Key)
+			a.merged.CheckPending(step.Object(), id)
+		}
+		if len(lifted) > 0 && a.merged.FindPreference(step.Object()) != promotion.PreferFile {
+			out = wire.ApplyStep{}
+		}
+		return out.Outcome != "", err
 	})
+	if out.Outcome == "" {
+		return out, lifted, err
+	}
 	if t, _ := step.Write.(experiment.Transition); out.Outcome != wire.StepApplied {
 		a.pending = append(a.pending, step)
 	} else if t.Step.To == experiment.StateStopped {
 		a.stopped = append(a.stopped, step.Key)
 	}
-	return out, err
+	return out, lifted, err
 }
 
 // explainDeferral returns why a step with the given outcome or error has to wait, or "" if the outcome or the error stands.
@@ -322,6 +364,7 @@ func (a *applier) write(ctx context.Context, step applyplan.Step) (warnings []st
 func (a *applier) writeExperiment(ctx context.Context, step applyplan.Step) (_ []string, err error) {
 	store := a.set.Store
 	var previous, e experiment.Experiment
+	var review experiment.Review
 	switch d, isDefinition := step.Write.(experiment.Definition); {
 	case !isDefinition:
 		t, _ := step.Write.(experiment.Transition)
@@ -330,6 +373,9 @@ func (a *applier) writeExperiment(ctx context.Context, step applyplan.Step) (_ [
 		e, err = store.CreateExperiment(ctx, d)
 	default:
 		if previous, err = store.Experiment(ctx, step.Key); err == nil {
+			review, err = store.Review(ctx, step.Key)
+		}
+		if err == nil {
 			e, err = store.ReviseExperiment(ctx, d, step.Version)
 		}
 	}
@@ -341,7 +387,12 @@ func (a *applier) writeExperiment(ctx context.Context, step applyplan.Step) (_ [
 		changes, _ := a.server.compareVersions(ctx, previous, e, false)
 		warnings = append(warnings, warnAboutChanges(changes)...)
 	}
-	return warnings, nil
+	if review.Domain != "" && !review.Waits && len(review.Agreements) > 0 {
+		if review, err = store.Review(ctx, step.Key); review.Waits {
+			warnings = append(warnings, "approval: the change ends the experiment's approval, so ask a colleague to approve the new version")
+		}
+	}
+	return warnings, err
 }
 
 // checkKindRole returns an error if the caller's roles allow no change of the given kind of object. The store checks the owner.

@@ -60,7 +60,7 @@ func (s *Store) applyRequest(ctx context.Context, r impactstore.Request, version
 }
 
 // passGate runs ch.Apply, and computes the change's impact on the feature flags. It refuses the change if the caller lacks the
-// right of an affected flag's owner, turns the change into a proposal if it needs approval, and otherwise records the impact.
+// right of an affected flag's owner, turns the change into a proposal if it needs approval, and otherwise records the impact and the holds.
 func (s *Store) passGate(ctx context.Context, tx pgx.Tx, ch tables.Change, note experiment.Note) (done bool, err error) {
 	gate := ch.Gate
 	if gate == nil {
@@ -99,19 +99,31 @@ func (s *Store) passGate(ctx context.Context, tx pgx.Tx, ch tables.Change, note 
 	if note.Impact != nil {
 		*note.Impact = a.Impact
 	}
+	if gate.Note != nil {
+		note = *gate.Note
+	}
+	holds, err := reviewHolds(ctx, tx, c, a, gate, note)
+	if err != nil {
+		return false, err
+	}
 	if a.ApprovalDomain != "" {
 		if err := savepoint.Rollback(ctx); err != nil {
 			return false, err
 		}
 		return true, gate.Propose(ctx, tx, c, a.Impact)
 	}
-	if gate.Note != nil {
-		note = *gate.Note
-	}
+	return false, recordChange(ctx, tx, c, a, holds, note)
+}
+
+// recordChange stores what follows from a change that has taken effect.
+func recordChange(ctx context.Context, tx pgx.Tx, c impact.Change, a impact.Assessment, holds []holdRow, note experiment.Note) error {
 	if err := impactstore.Record(ctx, tx, c, a.Notable, note); err != nil {
-		return false, err
+		return err
 	}
-	return false, cancelReviews(ctx, tx, c, a.Canceled, note.Author)
+	if err := writeHolds(ctx, tx, holds); err != nil {
+		return err
+	}
+	return cancelReviews(ctx, tx, c, a.Canceled, note.Author)
 }
 
 // cancelReviews ends the approvals, proposals and change requests that the change c has made obsolete.

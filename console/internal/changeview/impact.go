@@ -20,6 +20,7 @@ type ImpactView struct {
 	ApprovalDomain string
 	Canceled       []experiment.CanceledReview
 	Guardrail      string
+	Warnings       []string
 	Consent        *BiasConsent // nil unless the page asks the user to accept a bias
 }
 
@@ -66,7 +67,9 @@ func (f FlagImpactView) HasOppositePairs() bool {
 
 // DescribeImpact formats the impact of a change on all affected flags.
 func DescribeImpact(v *web.Visit, impact experiment.Impact) *ImpactView {
-	view := &ImpactView{Unguarded: impact.Unguarded, Canceled: impact.Canceled, ApprovalDomain: impact.ApprovalDomain, Guardrail: impact.Guardrail}
+	view := &ImpactView{
+		Unguarded: impact.Unguarded, Canceled: impact.Canceled, ApprovalDomain: impact.ApprovalDomain, Guardrail: impact.Guardrail, Warnings: impact.Warnings,
+	}
 	for _, f := range impact.Flags {
 		view.Flags = append(view.Flags, DescribeFlagImpact(v, f))
 	}

@@ -13,6 +13,8 @@ import (
 // maxHoldBranches limits the branches that one experiment's holds may add to a flag. Beyond the limit, a hold gets coarser branches.
 const maxHoldBranches = 64
 
+const killSwitchSource = "the kill switch"
+
 // view selects a variant of the definitions.
 type view struct {
 	resumed bool // no kill switch is active and no experiment is paused, except for an experiment whose definition the change edits
@@ -27,7 +29,7 @@ func (s *side) listBranches(key string, v view) []branch {
 	case f == nil:
 		return []branch{{source: "no flag"}}
 	case f.SwitchedOff && !v.resumed:
-		return []branch{{value: f.Default, source: "the kill switch"}}
+		return []branch{{value: f.Default, source: killSwitchSource}}
 	}
 	// A hold depends on the branches after it, so the list is built from its end.
 	var later []branch

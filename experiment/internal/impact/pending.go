@@ -51,7 +51,7 @@ func (p Pending) findUnreviewedFlag(s *side, shown map[string][]move) string {
 	if errBefore != nil || errAfter != nil { // The pending change would be refused.
 		return ""
 	}
-	before, after := newSidesWith(&c, s.variables)
+	before, after := newSides(&c)
 	for _, key := range p.listFlags(before) {
 		isUnreviewed := func(m move) bool {
 			isShown := func(o move) bool { return o.To == m.To && o.to.matchesSameUnits(m.to) && o.Percent >= m.Percent }

@@ -2,6 +2,8 @@ package impact
 
 import (
 	"cmp"
+	"crypto/sha256"
+	"encoding/binary"
 	"encoding/json"
 	"maps"
 	"slices"
@@ -13,9 +15,8 @@ import (
 
 // side is the definitions before or after a change, with indexes.
 type side struct {
-	change    *Change
-	compile   func(string) (experiment.Rule, error)
-	variables map[string]int // numbers the variables of both sides by their descriptions
+	change  *Change
+	compile func(string) (experiment.Rule, error)
 
 	flags          map[string]*experiment.FeatureFlag
 	experiments    map[string]*experiment.Experiment
@@ -41,11 +42,8 @@ type side struct {
 }
 
 // newSides indexes both versions of the definitions.
-func newSides(c *Change) (before, after *side) { return newSidesWith(c, map[string]int{}) }
-
-// newSidesWith is newSides with the variables of other sides, so that the branches of all these sides can be compared.
-func newSidesWith(c *Change, variables map[string]int) (before, after *side) {
-	before, after = newSide(c, c.Before, variables), newSide(c, c.After, variables)
+func newSides(c *Change) (before, after *side) {
+	before, after = newSide(c, c.Before), newSide(c, c.After)
 	before.shorterList, after.shorterList = c.List.Added > 0 && c.List.Removed == 0, c.List.Removed > 0 && c.List.Added == 0
 	if c.Tester != nil {
 		before.forced, after.forced = c.Tester.From, c.Tester.To
@@ -63,9 +61,9 @@ func newSidesWith(c *Change, variables map[string]int) (before, after *side) {
 	return before, after
 }
 
-func newSide(c *Change, d experiment.Definitions, variables map[string]int) *side {
+func newSide(c *Change, d experiment.Definitions) *side {
 	s := &side{
-		change: c, compile: d.Compile, variables: variables,
+		change: c, compile: d.Compile,
 		flags: map[string]*experiment.FeatureFlag{}, experiments: map[string]*experiment.Experiment{}, segments: map[string]experiment.Segment{},
 		domains: map[string]experiment.Domain{experiment.EveryoneDomain: {Key: experiment.EveryoneDomain}}, layerDomains: map[string]string{},
 		experimentsOn: map[string][]*experiment.Experiment{}, flagsOf: map[string][]*experiment.FeatureFlag{}, domainsSetting: map[string][]experiment.Domain{},
@@ -130,14 +128,11 @@ func runID(e *experiment.Experiment) int32 {
 }
 
 // findVariable returns the number of the variable that parts describe. The parts must include everything on which the fact depends.
+// The number is a hash, so that it also means the same fact in a stored hold.
 func (s *side) findVariable(parts ...any) int {
 	text, _ := json.Marshal(parts) // Valid definitions always marshal.
-	n, ok := s.variables[string(text)]
-	if !ok {
-		n = len(s.variables) + 1
-		s.variables[string(text)] = n
-	}
-	return n
+	sum := sha256.Sum256(text)
+	return int(binary.BigEndian.Uint64(sum[:]) >> 1)
 }
 
 // listVariables returns the variables of the conditions, as a part of another variable.

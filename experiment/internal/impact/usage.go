@@ -11,7 +11,7 @@ import (
 // FindUsage returns the definitions that depend on each segment and each domain. proposals holds the pending changes of flags. A
 // flag also depends on whatever decides the enrollment in its experiments.
 func FindUsage(d experiment.Definitions, proposals []experiment.FlagDefinition) experiment.TargetUsage {
-	s := newSide(&Change{}, d, map[string]int{})
+	s := newSide(&Change{}, d)
 	out := experiment.TargetUsage{Segments: map[string]experiment.Usage{}, Domains: map[string]experiment.Usage{}}
 	record := func(deps dependencies, add func(*experiment.Usage)) {
 		for _, target := range []struct {
@@ -38,13 +38,7 @@ func FindUsage(d experiment.Definitions, proposals []experiment.FlagDefinition) 
 	}
 	for _, key := range slices.Sorted(maps.Keys(s.flags)) {
 		var deps dependencies
-		deps.addRules(s, s.flags[key].Rules)
-		for _, e := range s.experimentsOn[key] {
-			deps.addExperiment(s, e)
-		}
-		for _, domain := range s.domainsSetting[key] {
-			deps.addAudience(s, "", domain.Key)
-		}
+		deps.addFlag(s, key)
 		record(deps, func(u *experiment.Usage) { u.Flags = append(u.Flags, key) })
 	}
 	for _, f := range proposals {
@@ -84,6 +78,17 @@ func (d *dependencies) addAudience(s *side, rule, domain string) {
 func (d *dependencies) addRules(s *side, rules []experiment.FlagRule) {
 	for _, r := range rules {
 		d.addAudience(s, r.When, r.Domain)
+	}
+}
+
+// addFlag adds everything that decides the values of the flag with the given key.
+func (d *dependencies) addFlag(s *side, key string) {
+	d.addRules(s, s.flags[key].Rules)
+	for _, e := range s.experimentsOn[key] {
+		d.addExperiment(s, e)
+	}
+	for _, domain := range s.domainsSetting[key] {
+		d.addAudience(s, "", domain.Key)
 	}
 }
 

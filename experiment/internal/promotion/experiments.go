@@ -58,6 +58,18 @@ func (m *setMerger) mergeExperiment(ctx context.Context, file wire.DeclaredExper
 	return merged, err
 }
 
+// findChange returns the change since which holds has been true for the versions of an object.
+func (m *setMerger) findChange(ctx context.Context, kind, key string, holds func(definition any) bool) (change Change, _ error) {
+	h, err := m.Histories.ReadHistory(ctx, kind, key)
+	for _, v := range slices.Backward(h.Versions) {
+		if !holds(v.Definition) {
+			break
+		}
+		change = v.Change
+	}
+	return change, err
+}
+
 // keepEndedExperiment leaves the definition of a stopped or archived experiment as it is, because the result is final. The record stays
 // too, so that the file's changes apply after a new run has started. The file can still archive the experiment.
 func (m *setMerger) keepEndedExperiment(ctx context.Context, file wire.DeclaredExperiment, stored *experiment.Experiment) (*wire.DeclaredExperiment, error) {

@@ -6,13 +6,22 @@ import (
 	"time"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/experiment/internal/impact"
 	"github.com/xpd-platform/xpd/internal/threeway"
 )
 
 // Flags returns the rules for flags. states has the state of each of the cluster's experiments, except for the drafts that the files
 // declare: the rules of the other experiments follow what happens to the experiment in this cluster.
-func Flags(states map[string]experiment.State, now time.Time, holds ...Hold) Kind[experiment.FlagDefinition] {
-	return Kind[experiment.FlagDefinition]{review: flagReview{holds, now}.review, lists: []list{{
+func Flags(states map[string]experiment.State, now time.Time) Kind[experiment.FlagDefinition] {
+	// Rules that are paired wrongly can lose a value on which both sides agree. The cluster's rules are then the safe result.
+	review := func(o Object[experiment.FlagDefinition], m Merged[experiment.FlagDefinition], prefer Side) Merged[experiment.FlagDefinition] {
+		hasConflict := slices.ContainsFunc(m.Divergences, func(d Divergence) bool { return d.IsConflict })
+		if hasConflict && prefer == PreferCluster && impact.LosesSharedValue(o.File, *o.Cluster, *m.Definition, now) {
+			m.Definition = new(keepRules(*o.Cluster, *m.Definition))
+		}
+		return m
+	}
+	return Kind[experiment.FlagDefinition]{review: review, lists: []list{{
 		field: "rules", noun: "rule", numbered: true, identify: identifyRules, leads: isExclusion,
 		describe: func(value string) string { return decode[experiment.FlagRule](value).Describe() },
 		review: func(d threeway.Difference, past []string, hasRecord bool) threeway.Verdict {
@@ -99,7 +108,7 @@ type knownRule struct {
 }
 
 // identifyRules gives equal keys to the forms of one rule, because rules have no keys of their own. It can pair the wrong rules,
-// so flagReview also checks the values that the merged flag serves.
+// so the store also checks the merged flag against the cluster's holds.
 func identifyRules(copies [][]string) [][]string {
 	const cluster, base, file = 0, 1, 2
 	keys := make([][]string, len(copies))

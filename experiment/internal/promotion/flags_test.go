@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/experiment/internal/impact"
 	"github.com/xpd-platform/xpd/experiment/internal/promotion"
 	"github.com/xpd-platform/xpd/internal/testkit"
 )
@@ -52,11 +53,26 @@ func newFlag(rules ...experiment.FlagRule) experiment.FlagDefinition {
 	return experiment.FlagDefinition{Key: "f", Default: newBool(false), Rules: rules}
 }
 
+// merge also checks the holds that the change from base to cluster has started, as an apply does.
 func merge(t *testing.T, base, cluster, file experiment.FlagDefinition, prefer promotion.Side) (_ experiment.FlagDefinition, hasConflict bool) {
 	t.Helper()
 	o := promotion.Object[experiment.FlagDefinition]{Base: &base, Cluster: &cluster, File: file}
 	merged := testkit.Must(promotion.Flags(nil, time.Unix(0, 0)).Merge(o, prefer))(t)
-	return *merged.Definition, slices.ContainsFunc(merged.Divergences, func(d promotion.Divergence) bool { return d.IsConflict })
+	hasConflict = slices.ContainsFunc(merged.Divergences, func(d promotion.Divergence) bool { return d.IsConflict })
+	holds := review(base, cluster).Decide("f", nil, experiment.Note{})
+	if !slices.ContainsFunc(holds, review(cluster, *merged.Definition).Lifts) {
+		return *merged.Definition, hasConflict
+	}
+	if prefer == promotion.PreferFile {
+		return *merged.Definition, true
+	}
+	return cluster, true
+}
+
+func review(before, after experiment.FlagDefinition) impact.HoldReview {
+	c := impact.Change{Subject: impact.Subject{Kind: impact.KindFlag, Key: "f"}, Now: time.Unix(0, 0)}
+	c.Before.Flags, c.After.Flags = []experiment.FeatureFlag{{FlagDefinition: before}}, []experiment.FeatureFlag{{FlagDefinition: after}}
+	return impact.ReviewHolds(c)
 }
 
 func drawRule(r *rand.Rand) experiment.FlagRule {

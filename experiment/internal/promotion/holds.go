@@ -5,82 +5,113 @@ import (
 	"slices"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/experiment/internal/impact"
+	"github.com/xpd-platform/xpd/experiment/wire"
 	"github.com/xpd-platform/xpd/internal/applyplan"
 )
 
-// Hold is a decision against a value of a flag that the flag's definition does not show.
-type Hold struct {
-	Change
-
-	Value experiment.Value // zero for the flag's kill switch, which holds back every value but the default
-	Text  string           // describes the decision
+// MergedStep marks a change as a step of a merged apply. Such a change is no decision of the cluster, so it starts no hold.
+type MergedStep struct {
+	Lifted []impact.Hold // set by the store: the holds that the step ends, or would end after its approval
 }
 
-// isLifted reports whether merged serves what h holds back, to units that do not get it from cluster.
-func (h Hold) isLifted(cluster, merged experiment.FlagDefinition, undoes func(earlier experiment.FlagDefinition) bool) bool {
-	if h.Value == (experiment.Value{}) {
-		return merged.Default != cluster.Default
-	}
-	return undoes(experiment.FlagDefinition{Default: h.Value})
+type mergedStepKey struct{}
+
+// WithMergedStep returns a context whose change is s.
+func WithMergedStep(ctx context.Context, s *MergedStep) context.Context {
+	return context.WithValue(ctx, mergedStepKey{}, s)
 }
 
-// listHolds returns the kill switch of f, and the values that its experiments have stopped serving. Archiving an experiment ends its holds.
-func (m *setMerger) listHolds(ctx context.Context, f *experiment.FlagStatus) (holds []Hold, _ error) {
-	if f.SwitchedOff {
-		change, err := m.findChange(ctx, applyplan.KindFlag, f.Key, func(v any) bool { stored, _ := v.(experiment.FeatureFlag); return stored.SwitchedOff })
-		if err != nil {
-			return nil, err
-		}
-		holds = append(holds, Hold{Change: change, Text: "switched off"})
-	}
-	for _, e := range m.Cluster.Experiments {
-		for _, t := range e.Treatments {
-			value, text := t.Values[f.Key], describeHold(e, t.Key, f.FlagDefinition)
-			if value == (experiment.Value{}) || value == f.Default || text == "" {
-				continue
-			}
-			change, err := m.findChange(ctx, applyplan.KindExperiment, e.Key, func(v any) bool {
-				stored, _ := v.(experiment.Experiment)
-				return describeHold(stored, t.Key, f.FlagDefinition) == text
-			})
-			if err != nil {
-				return nil, err
-			}
-			holds = append(holds, Hold{Change: change, Value: value, Text: "the treatment " + t.Key + " of the experiment " + e.Key + " " + text})
-		}
-	}
-	return holds, nil
+// MergedStepOf returns the step in ctx, or nil.
+func MergedStepOf(ctx context.Context) *MergedStep {
+	s, _ := ctx.Value(mergedStepKey{}).(*MergedStep)
+	return s
 }
 
-// describeHold says why e does not give a treatment to all of its audience, or returns "" if e has not decided against the treatment.
-func describeHold(e experiment.Experiment, treatment string, f experiment.FlagDefinition) string {
-	i := slices.IndexFunc(e.Treatments, func(t experiment.Treatment) bool { return t.Key == treatment })
-	rule, _ := f.ShippedRule(e.Key)
-	switch {
-	case i < 0 || e.Treatments[i].Control || e.Run == nil || e.State == experiment.StateArchived:
-		return ""
-	case e.Treatments[i].Emptied:
-		return "is withdrawn"
-	case e.SwitchedOff:
-		return "is switched off"
-	case e.State != experiment.StateStopped:
-		return ""
-	case e.Outcome.Ship != treatment:
-		return "was not shipped"
-	case rule.Percent == nil || *rule.Percent < 100:
-		return "is not fully rolled out"
+// FindPreference returns the side that wins the conflicts of an object, or "".
+func (r *Result) FindPreference(object string) Side {
+	if i := slices.IndexFunc(r.entries, func(e entry) bool { return e.Object == object }); i >= 0 {
+		return r.entries[i].prefer
 	}
 	return ""
 }
 
-// findChange returns the change since which holds has been true for the versions of an object.
-func (m *setMerger) findChange(ctx context.Context, kind, key string, holds func(definition any) bool) (change Change, _ error) {
-	h, err := m.Histories.ReadHistory(ctx, kind, key)
-	for _, v := range slices.Backward(h.Versions) {
-		if !holds(v.Definition) {
-			break
+// CheckPending ends the preference that an object has from an earlier apply, unless the proposal or change request of that apply is still
+// the pending one. A new request could undo a decision that is younger than the preference.
+func (r *Result) CheckPending(object string, id int64) {
+	for i, e := range r.entries {
+		if e.Object == object && e.prefer == PreferFile && e.WaitingID != id {
+			r.entries[i].prefer = ""
 		}
-		change = v.Change
 	}
-	return change, err
+}
+
+// AddLifted records that a step of the object lifts holds: as conflicts, or as kept or replaced changes if a side is preferred.
+func (r *Result) AddLifted(object string, holds []impact.Hold) {
+	var found []wire.Divergence
+	for _, h := range slices.Backward(holds) { // The latest decision stands for the earlier decisions with the same effect.
+		if !slices.ContainsFunc(found, func(d wire.Divergence) bool { return d.Cluster == h.Describe() }) {
+			found = append(found, wire.Divergence{
+				Object: object, Part: "the effect on users", Cluster: h.Describe(), File: h.DescribeReturn(), Author: h.Author, Reason: h.Reason, At: h.At.UTC(),
+			})
+		}
+	}
+	switch r.FindPreference(object) {
+	case PreferFile:
+		r.Replaced[object] = append(r.Replaced[object], found...)
+	case PreferCluster:
+		r.Kept = append(r.Kept, found...)
+		r.leftOut = append(r.leftOut, object)
+	default:
+		r.Conflicts = append(r.Conflicts, found...)
+	}
+}
+
+// KeepValues returns step without its changes of the parts that decide which values users get, and false if no other change remains.
+func KeepValues(step applyplan.Step, c applyplan.Cluster) (_ applyplan.Step, remains bool) {
+	var old any
+	switch next := step.Write.(type) {
+	case experiment.FlagDefinition:
+		f := findItem(c.Flags, func(f experiment.FlagStatus) bool { return f.Key == step.Key }).FlagDefinition
+		old, step.Write = f, keepRules(f, next)
+	case experiment.Segment:
+		g := findItem(c.Segments, func(g experiment.Segment) bool { return g.Key == step.Key })
+		next.Rule = g.Rule
+		old, step.Write = g, next
+	case experiment.Domain:
+		d := findItem(c.Domains, func(d experiment.Domain) bool { return d.Key == step.Key })
+		next.Slots, next.Holdout, next.Withhold, next.Values = d.Slots, d.Holdout, d.Withhold, d.Values
+		old, step.Write = d, next
+	case experiment.Definition:
+		e := findItem(c.Experiments, func(e experiment.Experiment) bool { return e.Key == step.Key }).Definition
+		next.Treatments, next.Eligible, next.Requires, next.Bucketing = e.Treatments, e.Eligible, e.Requires, e.Bucketing
+		next.Slots, next.Ramp, next.Start, next.End = e.Slots, e.Ramp, e.Start, e.End
+		old, step.Write = e, next
+	}
+	if old == nil || step.Version == 0 {
+		return step, false
+	}
+	step.Changes = applyplan.Differences(old, step.Write)
+	return step, len(step.Changes) > 0
+}
+
+func findItem[T any](items []T, matches func(T) bool) (item T) {
+	if i := slices.IndexFunc(items, matches); i >= 0 {
+		item = items[i]
+	}
+	return item
+}
+
+// keepRules returns merged with the default and the rules of cluster. The positions that merged adds stay, because their experiments
+// would otherwise precede all exclusions.
+func keepRules(cluster, merged experiment.FlagDefinition) experiment.FlagDefinition {
+	var added []string
+	for _, r := range merged.Rules {
+		if r.IsExperiment() && !slices.ContainsFunc(cluster.Rules, func(other experiment.FlagRule) bool { return other.Experiment == r.Experiment }) {
+			added = append(added, r.Experiment)
+		}
+	}
+	kept, _ := cluster.KeepPositions(merged, added)
+	merged.Default, merged.Rules = cluster.Default, kept.Rules
+	return merged
 }

@@ -70,10 +70,10 @@ type entry struct {
 	withoutState string
 }
 
-// ListAbandoned returns the records whose proposal or change request was open before the apply, although the file no longer asks for it.
-func (r Result) ListAbandoned(setbacks map[string]Setback) (records []Record) {
+// ListAbandoned returns the records whose proposal or change request was open before the apply, although the apply no longer asks for it.
+func (r *Result) ListAbandoned(setbacks map[string]Setback) (records []Record) {
 	for _, e := range r.entries {
-		if e.isPending && e.Waiting != e.file && !setbacks[e.Object].IsWaiting {
+		if e.isPending && (e.Waiting != e.file || slices.Contains(r.leftOut, e.Object)) && !setbacks[e.Object].IsWaiting {
 			records = append(records, e.Record)
 		}
 	}
@@ -89,7 +89,7 @@ type Setback struct {
 
 // ListRecords returns the records that differ from earlier after the steps. setbacks is indexed by object. ListRecords omits the objects for
 // which mayChange returns false, because a record decides what the next apply keeps.
-func (r Result) ListRecords(earlier []Record, setbacks map[string]Setback, mayChange func(kind, owner string) bool) (records []Record) {
+func (r *Result) ListRecords(earlier []Record, setbacks map[string]Setback, mayChange func(kind, owner string) bool) (records []Record) {
 	isStored := map[Record]bool{}
 	for _, record := range earlier {
 		isStored[record] = true

@@ -59,3 +59,22 @@ func listReferences(kind, text string) (names []string) {
 	}
 	return names
 }
+
+// keepDeletions leaves an object as it is in the cluster if the merged definition needs an object that stays deleted. An experiment can do
+// without its flag.
+func keepDeletions[T any](m *setMerger, s subject[T], o Object[T], merged Merged[T]) Merged[T] {
+	if merged.Definition == nil {
+		if o.NewUser != "" && s.kind != applyplan.KindFlag {
+			m.deleted[s.name()] = o.Deletion
+		}
+		return merged
+	}
+	text, _ := json.Marshal(merged.Definition) //nolint:errchkjson,nolintlint // the definition was decoded from JSON
+	for _, name := range listReferences(s.kind, string(text)) {
+		if deletion, ok := m.deleted[name]; ok {
+			d := Divergence{Change: deletion, Cluster: "the " + name + " is deleted", File: "needs the " + name}
+			return Merged[T]{Definition: o.Cluster, Divergences: []Divergence{d}}
+		}
+	}
+	return merged
+}

@@ -49,11 +49,12 @@ type Result struct {
 	Replaced map[string][]wire.Divergence
 
 	entries []entry
+	leftOut []string // the objects whose changes would have lifted a hold
 }
 
 // MergeSet merges each object of the request with the cluster's object, if the request asks for that.
 func MergeSet(ctx context.Context, in Input) (Result, error) {
-	m := &setMerger{Input: in, records: map[recordKey]Record{}, Result: Result{Replaced: map[string][]wire.Divergence{}}}
+	m := &setMerger{Input: in, records: map[recordKey]Record{}, deleted: map[string]Change{}, Result: Result{Replaced: map[string][]wire.Divergence{}}}
 	for _, r := range in.Records {
 		m.records[recordKey{r.Object, r.IsExported}] = r
 	}
@@ -73,6 +74,7 @@ type setMerger struct {
 
 	records  map[recordKey]Record
 	newUsers map[string]string
+	deleted  map[string]Change // the objects that stay deleted although a definition has begun to use them
 }
 
 // subject is one object of a set.
@@ -150,11 +152,6 @@ func (m *setMerger) mergeFlags(ctx context.Context) error {
 		}
 		if f := stored[file.Key]; f != nil {
 			s.cluster, s.version, s.owner = &f.FlagDefinition, f.Version, f.Owner
-			holds, err := m.listHolds(ctx, f)
-			if err != nil {
-				return err
-			}
-			s.rules = Flags(states, m.Now, holds...)
 		}
 		definition, err := mergeObject(ctx, m, s)
 		if err != nil {
@@ -199,6 +196,9 @@ func mergeObject[T any](ctx context.Context, m *setMerger, s subject[T]) (*T, er
 	merged, err := s.rules.Merge(o, e.prefer)
 	if err != nil {
 		return nil, fmt.Errorf("merge the %s: %w", s.name(), err)
+	}
+	if isMerged && e.prefer == PreferCluster {
+		merged = keepDeletions(m, s, o, merged)
 	}
 	for _, d := range merged.Divergences {
 		out := wire.Divergence{Object: s.name(), Part: d.Part, Cluster: d.Cluster, File: d.File, Author: d.Author, Reason: d.Reason, At: d.At.UTC()}

@@ -78,6 +78,9 @@ func (c *Apply) Run(ctx context.Context, s command.Streams) error {
 		}
 		return errors.New("the definition files have errors, so nothing was changed: fix the errors above and run the command again")
 	}
+	if len(want.Domains)+len(want.Segments)+len(want.Layers)+len(want.Metrics)+len(want.Flags)+len(want.Experiments) == 0 {
+		return fmt.Errorf("there are no definitions in %s: check the path, and that the export has succeeded", strings.Join(c.Files, ", "))
+	}
 	conn, service, err := command.OpenService(c.Flags, s)
 	if err != nil {
 		return err
@@ -90,8 +93,17 @@ func (c *Apply) Run(ctx context.Context, s command.Streams) error {
 	} else if p, ok := errors.AsType[*client.Problem](err); ok && p.Type == client.ProblemBias {
 		err = errors.New(strings.Replace(p.Detail, "set accept_bias=1", "add --accept-bias", 1))
 	}
+	if p, ok := errors.AsType[*client.Problem](err); ok && strings.HasPrefix(p.Detail, "nothing was changed") {
+		err = refusalError{p}
+	}
 	return conn.Explain(err)
 }
+
+// refusalError omits the HTTP request from the text of a problem, because the user has not chosen that request.
+type refusalError struct{ problem *client.Problem }
+
+func (e refusalError) Error() string { return e.problem.Detail }
+func (e refusalError) Unwrap() error { return e.problem }
 
 func (c *Apply) applyChange(ctx context.Context, s command.Streams, change manifest.Change) error {
 	if len(change.Conflicts) > 0 {

@@ -55,6 +55,9 @@ func PrintImpact(w io.Writer, indent string, i experiment.Impact) {
 	if i.Guardrail != "" {
 		fmt.Fprintf(w, "%swarning: %s\n", indent, output.OneLine(i.Guardrail))
 	}
+	for _, warning := range i.Warnings {
+		fmt.Fprintf(w, "%swarning: %s\n", indent, output.OneLine(warning))
+	}
 	for _, flag := range i.Unguarded {
 		fmt.Fprintf(w, "%simpact: later changes of %s no longer need approval\n", indent, flag)
 	}

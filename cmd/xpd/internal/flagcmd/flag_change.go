@@ -140,6 +140,12 @@ func (c *approveFlagCmd) Run(ctx context.Context, s command.Streams) error {
 	return output.Print(s.Out, c.JSON, f, func(w io.Writer) error {
 		fmt.Fprintf(w, "proposal %d by %s: %s\n", f.Proposal.ID, f.Proposal.Author, f.Proposal.Reason)
 		display.PrintChanges(w, f.Proposal.Changes)
+		if f.SwitchedOff {
+			fmt.Fprintln(w, "warning: the flag is switched off, so all units get its default")
+		}
+		if f.Proposal.Impact != nil {
+			display.PrintImpact(w, "", *f.Proposal.Impact)
+		}
 		_, err := fmt.Fprintf(w, "to apply the change: xpd flag approve %s %d\n", c.Key, f.Proposal.ID)
 		return err
 	})
@@ -149,16 +155,24 @@ type rejectFlagCmd struct{ flagChangeOptions }
 
 // Run moves the pending proposal to the history.
 func (c *rejectFlagCmd) Run(ctx context.Context, s command.Streams) error {
-	return command.RunDeletion(c.withNote(ctx), c.ServiceFlags, s, "the proposal for the flag", c.Key, func(ctx context.Context, cl *client.Client) error {
+	out := map[string]string{"deleted": c.Key} // Released scripts read this field.
+	_, err := command.CallService(c.withNote(ctx), c.ServiceFlags, s, func(ctx context.Context, cl *client.Client) (experiment.FlagStatus, error) {
 		f, err := cl.Flags().Get(ctx, c.Key)
 		switch {
 		case err != nil:
-			return err
+			return f, err
 		case f.Proposal == nil:
-			return fmt.Errorf("the flag %s has no pending proposal", c.Key)
+			return f, fmt.Errorf("the flag %s has no pending proposal", c.Key)
 		}
-		return cl.Flags().Reject(ctx, c.Key)
+		return f, cl.Flags().Reject(ctx, c.Key)
 	})
+	switch {
+	case err != nil:
+		return err
+	case c.DryRun:
+		return output.DryRun(s.Out, c.JSON, "reject the proposal for the flag "+c.Key)
+	}
+	return output.Printf(s.Out, c.JSON, out, "rejected the proposal for the flag %s\n", c.Key)
 }
 
 type deleteFlagCmd struct {

@@ -133,19 +133,26 @@ func (s *Store) Get(ctx context.Context, key string) (experiment.FlagStatus, err
 // assessProposal returns the impact that approving the pending proposal of f would have now.
 func (s *Store) assessProposal(ctx context.Context, f experiment.FlagStatus) (*experiment.Impact, error) {
 	c := impact.Change{Subject: impact.Subject{Kind: impact.KindFlag, Key: f.Key}, Now: s.Now()}
+	var warnings []string
 	err := pgtx.ReadSnapshot(ctx, s.DB, func(ctx context.Context, tx pgx.Tx) (err error) {
-		if c.Before, err = s.ReadDefinitions(ctx, tx); err == nil {
-			c.Tested, err = tables.ReadTested(ctx, tx, c.Now)
+		if c.Before, err = s.ReadDefinitions(ctx, tx); err != nil {
+			return err
 		}
+		if c.Tested, err = tables.ReadTested(ctx, tx, c.Now); err != nil {
+			return err
+		}
+		c.After = c.Before
+		others := slices.DeleteFunc(slices.Clone(c.Before.Flags), func(o experiment.FeatureFlag) bool { return o.Key == f.Key })
+		c.After.Flags = append(others, experiment.FeatureFlag{FlagDefinition: resolveProposal(f), SwitchedOff: f.SwitchedOff})
+		warnings, err = warnAboutProposal(ctx, tx, f.Proposal, c)
 		return err
 	})
 	if err != nil {
 		return nil, fmt.Errorf("compute the impact of the proposal for the flag %q: %w", f.Key, err)
 	}
-	c.After = c.Before
-	others := slices.DeleteFunc(slices.Clone(c.Before.Flags), func(o experiment.FeatureFlag) bool { return o.Key == f.Key })
-	c.After.Flags = append(others, experiment.FeatureFlag{FlagDefinition: resolveProposal(f), SwitchedOff: f.SwitchedOff})
-	return new(impact.Assess(c).Impact), nil
+	i := impact.Assess(c).Impact
+	i.Warnings = warnings
+	return &i, nil
 }
 
 // notFoundError is experiment.ErrNotFound for the flag with this key.

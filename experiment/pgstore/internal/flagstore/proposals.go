@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/experiment/pgstore/internal/tables"
 	"github.com/xpd-platform/xpd/experiment/wire"
 	"github.com/xpd-platform/xpd/internal/access"
 	"github.com/xpd-platform/xpd/internal/flagoutbox"
@@ -32,6 +33,13 @@ func (e *edit) propose(ctx context.Context, d experiment.FlagDefinition, domain 
 	}
 	e.warnings = append(e.warnings, fmt.Sprintf("approval: the domain %s requires approval, so the change takes effect only after "+
 		"a colleague approves it on the flag's page or with xpd flag approve %s", domain, d.Key))
+	rejections, err := tables.WarnAboutRejection(ctx, e.tx, findRejectionSQL, d.Key, d)
+	if err != nil {
+		return err
+	}
+	for _, w := range rejections {
+		e.warnings = append(e.warnings, "approval: "+w)
+	}
 	isExpired := e.current.Proposal != nil && e.current.Proposal.CheckSchedule(e.current.FeatureFlag, e.now) != nil // Nobody can approve it.
 	stored, err := e.tx.Exec(ctx, proposeSQL, d.Key, d, caller.UserName(), e.note.Reason, e.now, isExpired)
 	if err != nil || stored.RowsAffected() == 0 {
@@ -78,7 +86,7 @@ func (s *Store) Approve(ctx context.Context, key string, id int64) (experiment.F
 		}
 		e.note = experiment.Note{Author: p.Author + ", approved by " + caller.UserName(), Reason: strings.Trim(p.Reason+"; "+e.note.Reason, "; ")}
 		e.changes, e.current.Proposal, e.gate.Approved, e.gate.Note = p.Changes, nil, true, &e.note
-		e.isApproved = true
+		e.isApproved, e.gate.Request = true, tables.Request{ID: p.ID, At: p.At}
 		return e.save(ctx, d, e.current.SwitchedOff)
 	})
 }

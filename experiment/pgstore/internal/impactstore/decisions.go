@@ -70,7 +70,9 @@ func (s *Store) ListRequests(ctx context.Context) (requests []experiment.ChangeR
 		found, err := readRequests(ctx, tx, 0)
 		requests = make([]experiment.ChangeRequest, len(found))
 		for i, r := range found {
-			requests[i] = r.ChangeRequest
+			if requests[i] = r.ChangeRequest; err == nil && r.Status == statusPending {
+				requests[i].Impact.Warnings, err = tables.WarnAboutRejection(ctx, tx, findRejectionSQL, r.Kind, r.Key, r.Changes)
+			}
 		}
 		return err
 	})

@@ -82,6 +82,7 @@ func (s *Store) NewGate(ctx context.Context, r Request) (gate *tables.Gate, pend
 		gate.List = *r.List
 	}
 	if a, ok := ctx.Value(approvalKey{}).(approval); ok {
+		gate.Request = tables.Request{ID: a.ID, At: a.At}
 		gate.Prepare = func(ctx context.Context, tx pgx.Tx) error { return s.markApproved(ctx, tx, a) }
 		gate.Check = func(i experiment.Impact) error {
 			gate.Approved = true
@@ -96,8 +97,13 @@ func (s *Store) NewGate(ctx context.Context, r Request) (gate *tables.Gate, pend
 			return &experiment.AgreementError{Reason: describeRequirement(i) + ", but xpd cannot identify users without tokens: " +
 				"start xpd with --tokens, or remove second_person from the domain"}
 		}
-		if note.DryRun {
-			return nil
+		_, changes := impact.DescribeSubject(c)
+		rejections, err := tables.WarnAboutRejection(ctx, tx, findRejectionSQL, r.Kind, r.Key, append([]experiment.Change{}, changes...))
+		if note.Impact != nil {
+			note.Impact.Warnings = rejections
+		}
+		if err != nil || note.DryRun {
+			return err
 		}
 		id, err := storeRequest(ctx, tx, r, c, i, experiment.Note{Author: caller.UserName(), Reason: note.Reason})
 		reason := fmt.Sprintf("%s, so the change is stored as change request %d and has no effect yet: "+
@@ -140,6 +146,11 @@ const (
 	sameRequestSQL = `
 SELECT id FROM change_request
 WHERE status = 'pending' AND kind = $1 AND key = $2 AND request = $3 AND units = $4 AND impact = $5`
+
+	findRejectionSQL = `
+SELECT closed_by, comment, closed_at FROM change_request
+WHERE status = 'rejected' AND kind = $1 AND key = $2 AND changes = $3 AND closed_by <> author
+ORDER BY id DESC LIMIT 1`
 
 	insertRequestSQL = `
 INSERT INTO change_request (kind, key, request, units, impact, topic, version, changes, author, reason, at)
