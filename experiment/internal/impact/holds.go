@@ -179,13 +179,13 @@ func isLaunch(f *experiment.FeatureFlag, m move) bool {
 	return isRollout && (m.From == f.Default || m.From == m.from.control)
 }
 
-// rejectsTreatment reports whether m ends a treatment because the change stops the experiment or withdraws the treatment.
+// rejectsTreatment reports whether m ends a treatment because the experiment is stopped or switched off, or the treatment is withdrawn.
 func (r HoldReview) rejectsTreatment(flag string, m move) bool {
 	c := r.before.change
 	e := r.after.experiments[c.Key]
 	if c.Kind != KindExperiment || e == nil || m.from.experiment != e.Key || m.From == m.from.control || m.From == r.before.flags[flag].Default {
 		return false
 	}
-	return e.State == experiment.StateStopped && !e.SwitchedOff ||
+	return e.State == experiment.StateStopped || e.SwitchedOff ||
 		slices.ContainsFunc(e.Treatments, func(t experiment.Treatment) bool { return t.Emptied && t.Values[flag] == m.From })
 }
