@@ -286,7 +286,7 @@ func (w *promotionWorld) editProduction() {
 		w.observe("rollback", func() { w.rollBack(f, i) })
 	case choice < 7 && choice > 2 && f.Key != "":
 		w.takeValues(f)
-	case choice == 2 && f.Key != "" && len(w.production.findFlag(f.Key).Experiments) == 0 && len(w.staging.findFlag(f.Key).Experiments) == 0:
+	case choice%11 == 2 && f.Key != "" && len(w.production.findFlag(f.Key).Experiments) == 0 && len(w.staging.findFlag(f.Key).Experiments) == 0:
 		w.production.xpd("flag delete --force " + f.Key)
 		w.forget("flag " + f.Key)
 		w.forgetLosses(f.Key)
