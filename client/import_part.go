@@ -83,6 +83,10 @@ func (c *Client) LoadEvents(ctx context.Context, part ImportPart, batch EventImp
 				lines = append(lines, '\t')
 			}
 			lines = appendMicro(append(lines, '\t'), r.ChangedAt)
+			if len(r.ClearedProperties) > 0 {
+				names, _ := json.Marshal(r.ClearedProperties) // Strings can always be encoded.
+				lines = append(append(lines, '\t'), names...)
+			}
 			query.Set(changedAtField, "true") // Older servers refuse the whole part, instead of each of these rows.
 		}
 		lines = append(lines, '\n')

@@ -108,7 +108,14 @@ type Event struct {
 
 	// Properties are additional facts about the event, such as device.
 	Properties map[string]Value
+
+	// ClearedProperties names the properties that a file's row with ChangedAt removes from its order. The order keeps the other properties
+	// that the row lacks, unless the list has AllProperties. The field is not stored.
+	ClearedProperties []string
 }
+
+// AllProperties stands for every name in Event.ClearedProperties.
+const AllProperties = "*"
 
 // OrderVersion is the state of one row in a table of orders, as a purchase with an order ID. OccurredAt is when the order was
 // placed, and CreatedAt is the time of the change, if known. A total of 0 means that the order does not count. If Properties is nil,

@@ -109,6 +109,19 @@ func (p *propertyColumns) read(row tabular.Row, item string) map[string]experime
 	return properties
 }
 
+// listCleared returns the properties for which the file has a column, although a line with the given properties has no value.
+func (p *propertyColumns) listCleared(properties map[string]experiment.Value) (names []string) {
+	if p.object >= 0 {
+		return []string{experiment.AllProperties}
+	}
+	for _, c := range p.single {
+		if _, hasValue := properties[c.name]; !hasValue {
+			names = append(names, c.name)
+		}
+	}
+	return names
+}
+
 // repeatsMember reports whether a cell only repeats one of the members of propertiesColumn, which has the original type.
 func (c propertyColumn) repeatsMember(cell string, members map[string]json.RawMessage) bool {
 	if !c.isMember {

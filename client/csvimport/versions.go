@@ -40,5 +40,8 @@ func (p *eventParser) readChangeTime(fields []string, purchase *client.ImportedE
 	case !isEmpty && p.changedAt.index != p.at.index:
 		p.audit.Add("column "+p.changedAt.name, ignored.Reason{Because: "the purchase has no order ID"}, "")
 	}
+	if !purchase.ChangedAt.IsZero() {
+		purchase.ClearedProperties = p.properties.listCleared(purchase.Properties)
+	}
 	return err
 }

@@ -150,7 +150,8 @@ type importEventRow struct {
 	OrderID    string              `json:"order_id"`
 	ChangedAt  string              `json:"changed_at"`
 
-	Properties map[string]json.RawMessage `json:"properties"`
+	Properties        map[string]json.RawMessage `json:"properties"`
+	ClearedProperties []string                   `json:"cleared_properties"`
 }
 
 func (r importEventRow) toEvent(unitType string, now time.Time, warns *warnings) (experiment.Event, error) {
@@ -168,6 +169,7 @@ func (r importEventRow) toEvent(unitType string, now time.Time, warns *warnings)
 	warns.addIfSuspicious(e.Unit)
 	e.Order, e.Properties = importedOrder(e.Order, warns), importedProperties(r.Properties, warns)
 	if r.ChangedAt != "" && isOrderTotal(e) {
+		e.ClearedProperties = r.ClearedProperties
 		if e.ChangedAt, err = experiment.ParseTime("changed_at", r.ChangedAt); err != nil {
 			return e, err
 		}

@@ -92,7 +92,7 @@ func (s *importServer) importEventsPart(r *route.Request) (wire.ImportResponse, 
 	}
 	unitType, now, maxCells := r.URL.Query().Get("unit_type"), s.now(), 10
 	if hasChangeTimes {
-		maxCells++
+		maxCells += 2
 	}
 	events, indexes, resp := parseImportRows(lines, func(line string, warns *warnings) (experiment.Event, error) {
 		f, err := splitCells(line, 9, maxCells)
@@ -114,7 +114,7 @@ func (s *importServer) importEventsPart(r *route.Request) (wire.ImportResponse, 
 }
 
 // parseEventCells parses the values of a line: unit, event ID, type, time, value, items total, discounts, currency, order ID
-// and, optionally, properties and the time of change.
+// and, optionally, properties, the time of change and the cleared properties.
 func parseEventCells(unitType string, f []string, now time.Time, warns *warnings) (e experiment.Event, err error) {
 	if e.Unit, err = experiment.AdmitUnit(unitType, f[0]); err != nil {
 		return e, err
@@ -141,7 +141,7 @@ func parseEventCells(unitType string, f []string, now time.Time, warns *warnings
 		return e, err
 	}
 	if len(f) > 10 && isOrderTotal(e) {
-		if e.ChangedAt, err = parseMicroseconds("changed_at", f[10]); err != nil {
+		if err := parseVersionCells(f[10:], &e); err != nil {
 			return e, err
 		}
 	}
@@ -154,6 +154,15 @@ func parseEventCells(unitType string, f []string, now time.Time, warns *warnings
 	}
 	e.Properties = importedProperties(in, warns)
 	return e, nil
+}
+
+// parseVersionCells parses the time of change and, optionally, the cleared properties.
+func parseVersionCells(f []string, e *experiment.Event) (err error) {
+	if len(f) > 1 && json.Unmarshal([]byte(f[1]), &e.ClearedProperties) != nil {
+		return invalid("cleared_properties", "must be a JSON array of names")
+	}
+	e.ChangedAt, err = parseMicroseconds("changed_at", f[0])
+	return err
 }
 
 // readPart returns the part's parameters and the lines of its tab-separated body. No escaping is needed, because valid

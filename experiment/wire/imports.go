@@ -60,6 +60,8 @@ type ImportEvent struct {
 	// When the order got this row's values. The row is then a version of its order: occurred_at is the time of placing, and id is
 	// ignored. The field has no effect unless the row has an order_id and a total of at least 0.
 	ChangedAt time.Time `json:"changed_at,omitzero"`
+	// With changed_at: the properties that the order no longer has, or * for all that the row lacks. The order keeps its other properties.
+	ClearedProperties []string `json:"cleared_properties,omitempty"`
 
 	// Additional properties of the event, such as the device.
 	Properties map[string]experiment.Value `json:"properties,omitempty" jsonschema:"maxProperties=32"`

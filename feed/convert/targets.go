@@ -157,7 +157,7 @@ func (e *eventTarget) add(part *Part, l Line, fields []string, now time.Time) er
 	event := experiment.Event{
 		Unit: experiment.Unit{Type: e.mapping.UnitType, ID: in.Unit}, Type: in.Type, OccurredAt: in.OccurredAt.UTC(), Value: in.Value,
 		ItemsTotal: in.ItemsTotal, Discounts: in.Discounts, Currency: in.Currency, Properties: in.Properties, Sender: experiment.SenderServer,
-		ChangedAt: in.ChangedAt.UTC(),
+		ChangedAt: in.ChangedAt.UTC(), ClearedProperties: in.ClearedProperties,
 	}
 	if event.Order, _ = experiment.AdmitOrder(in.OrderID); e.sumLines && in.ItemsTotal != nil && event.Order == "" {
 		return errors.New(e.mapping.OrderColumn + " is empty")

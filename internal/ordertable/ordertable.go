@@ -22,6 +22,10 @@ const IndexedSQL = `get_byte(uuid_send(e.id), 6) / 16 = 5`
 // NewEventID returns a random ID for which IndexedSQL is true.
 func NewEventID() [16]byte { return uuid.NewSHA1(uuid.New(), nil) }
 
+// RebuiltStampLead is the time by which the creation stamp of a rebuilt version precedes its time of placing. A version is rebuilt from
+// the old row of an update, if the order predates its trigger. Reports recognize such a version by this stamp.
+const RebuiltStampLead = time.Microsecond
+
 // RestatedAt returns the time of change of an imported row that replaces its order's whole history.
 func RestatedAt() time.Time { return time.Unix(1, 0).UTC() }
 

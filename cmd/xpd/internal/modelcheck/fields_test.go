@@ -45,7 +45,7 @@ func newFullEvent(t *testing.T, user string) (experiment.Event, map[string]any) 
 func TestEventFields_coverTheTypeEvent(t *testing.T) {
 	t.Parallel()
 	e, _ := newFullEvent(t, "buyer")
-	notPlain := []string{"Sender", "CreatedAt", "ChangedAt"}
+	notPlain := []string{"Sender", "CreatedAt", "ChangedAt", "ClearedProperties"}
 	for field, value := range reflect.ValueOf(e).Fields() {
 		if value.IsZero() && !slices.Contains(notPlain, field.Name) {
 			t.Errorf("internal/eventfields/fields.go does not list experiment.Event.%s", field.Name)

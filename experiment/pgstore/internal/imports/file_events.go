@@ -113,16 +113,32 @@ func (b eventBatch) storePlainEvents(ctx context.Context, tx pgx.Tx, now time.Ti
 	if err != nil {
 		return result, err
 	}
-	// An ID that is derived from a row's content cannot belong to a different event.
-	if b.file.IDs == experiment.IDsFromColumn && int(inserted) < len(b.rows) {
-		warnings, err := describeReusedIDs(ctx, tx, b.rows)
+	if result.Inserted = int(inserted); result.Inserted < len(b.rows) && b.file.IDs != experiment.IDsFromSender {
+		notes, err := b.compareSkippedRows(ctx, tx, corrections.copies)
 		if err != nil {
 			return result, fmt.Errorf("cannot compare skipped rows with the stored events: %w", err)
 		}
-		result.Remarks = append(warnings, result.Remarks...)
+		result.Remarks = append(notes, result.Remarks...)
 	}
-	result.Inserted = int(inserted)
 	return result, nil
+}
+
+// compareSkippedRows adds the new properties of rows whose IDs were stored already, and returns notes on the differences.
+func (b eventBatch) compareSkippedRows(ctx context.Context, tx pgx.Tx, copies []eventRow) (notes []string, err error) {
+	var others map[[16]byte]bool
+	if b.file.IDs == experiment.IDsFromColumn { // An ID that is derived from a row's content cannot belong to a different event.
+		if others, notes, err = findReusedIDs(ctx, tx, b.rows); err != nil {
+			return nil, err
+		}
+	}
+	isCopied := map[tables.OrderKey]bool{} // The row is a later correction, and says nothing about the stored total with its ID.
+	for _, r := range copies {
+		isCopied[tables.OrderKey{Unit: r.event.Unit, Order: r.event.Order}] = true
+	}
+	added, err := addProperties(ctx, tx, slices.DeleteFunc(slices.Clone(b.rows), func(r eventRow) bool {
+		return others[r.id] || isCopied[tables.OrderKey{Unit: r.event.Unit, Order: r.event.Order}]
+	}))
+	return append(notes, added...), err
 }
 
 // checkArchivedMonths returns a warning if the batch has events of months that xpd archive has

@@ -2,6 +2,7 @@ package imports
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"time"
 
@@ -18,6 +19,7 @@ type orderUpdate struct {
 	experiment.OrderVersion
 
 	isRestatement bool // the row replaces the order's whole history, which was loaded from a wrong file
+	isPartial     bool // the row's file need not have a column for each property of the order
 	hasPlainTotal bool // the buyer has sent the order as a plain purchase, which candidates does not list
 
 	sharesID     bool // other rows of the same query have the order ID, so the ID does not identify the order
@@ -92,7 +94,7 @@ func (u *orderUpdate) findMissingVersion() *orderUpdate {
 	}
 	v := experiment.OrderVersion{Event: *u.Previous}
 	v.Unit, v.Order = u.PreviousUnit, u.Order
-	if v.CreatedAt = v.OccurredAt; !v.CreatedAt.Before(u.CreatedAt) {
+	if v.CreatedAt = v.OccurredAt.Add(-ordertable.RebuiltStampLead); !v.CreatedAt.Before(u.CreatedAt) {
 		v.CreatedAt = u.CreatedAt.Add(-time.Microsecond)
 	}
 	return newOrderUpdate(v)
@@ -104,6 +106,26 @@ func (u *orderUpdate) findPreviousTime() time.Time {
 		return u.Previous.OccurredAt
 	}
 	return u.OccurredAt
+}
+
+// inheritProperties adds the properties of the preceding version for which the row's file has no column, as far as they fit into an event.
+func (u *orderUpdate) inheritProperties() {
+	var earlier map[string]experiment.Value
+	for _, t := range u.listTotals() {
+		if !u.isStamped() || !t.CreatedAt.After(u.CreatedAt) {
+			earlier = t.properties
+		}
+	}
+	merged := map[string]experiment.Value{}
+	maps.Copy(merged, u.Properties)
+	for _, name := range slices.Sorted(maps.Keys(earlier)) {
+		_, isSet := merged[name]
+		isCleared := slices.Contains(u.ClearedProperties, name) || slices.Contains(u.ClearedProperties, experiment.AllProperties)
+		if !isSet && !isCleared && len(merged) < experiment.MaxProperties {
+			merged[name] = earlier[name]
+		}
+	}
+	u.Properties = merged
 }
 
 // hasValuesOf reports whether the version changes nothing of a stored total, apart from the buyer.
@@ -257,6 +279,9 @@ func (w *orderWrites) add(u *orderUpdate, file EventFile, now time.Time) {
 			w.moves.add(orderMove{from: h.unit, order: h.order, to: h.unit, newOrder: id})
 			h.order = id
 		}
+	}
+	if u.isPartial {
+		u.inheritProperties()
 	}
 	if u.isSkipped(file.ReadAt) {
 		return

@@ -119,12 +119,10 @@ func (f EventFile) splitVersions(events []experiment.Event) (versions []*orderUp
 		isRestatement := !f.IsQuery && e.ChangedAt.Unix() == ordertable.RestatedAt().Unix()
 		if !f.IsQuery { // A file can list the history of an order, in any sequence.
 			e.ChangedAt = e.ChangedAt.Truncate(time.Microsecond)
-			if e.CreatedAt = e.ChangedAt; e.Properties == nil { // An import cannot tell empty cells from absent columns.
-				e.Properties = map[string]experiment.Value{}
-			}
+			e.CreatedAt = e.ChangedAt
 		}
 		u := newOrderUpdate(experiment.OrderVersion{Event: e})
-		if u.isRestatement = isRestatement; isRestatement {
+		if u.isPartial, u.isRestatement = !f.IsQuery, isRestatement; isRestatement {
 			u.CreatedAt = time.Time{}
 		}
 		if versions = append(versions, u); first[e.Order] == nil {

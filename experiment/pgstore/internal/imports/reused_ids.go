@@ -40,8 +40,8 @@ func valueOrZero[T any](p *T) (value T) {
 	return value
 }
 
-// describeReusedIDs returns a warning if loadEvents has skipped rows because different events have their IDs.
-func describeReusedIDs(ctx context.Context, tx pgx.Tx, rows []eventRow) ([]string, error) {
+// findReusedIDs returns the IDs of the rows that loadEvents has skipped because different events have these IDs, and a warning about the rows.
+func findReusedIDs(ctx context.Context, tx pgx.Tx, rows []eventRow) (map[[16]byte]bool, []string, error) {
 	byID := make(map[[16]byte]*eventRow, len(rows))
 	for i := range rows {
 		byID[rows[i].id] = &rows[i]
@@ -49,24 +49,24 @@ func describeReusedIDs(ctx context.Context, tx pgx.Tx, rows []eventRow) ([]strin
 	var id [16]byte
 	var c eventContent
 	var first *eventRow
-	skipped := 0
+	skipped := map[[16]byte]bool{}
 	stored, _ := tx.Query(ctx, readEventContentSQL, idsOfEvents(rows)) //nolint:rowserrcheck // ForEachRow returns the errors of Query and of the rows.
 	_, err := pgx.ForEachRow(stored, []any{&id, &c.unit, &c.eventType, &c.order, &c.currency, &c.itemsTotal, &c.discounts, &c.value}, func() error {
 		if r := byID[id]; !c.matchesRow(*r) {
-			if skipped++; first == nil || r.row < first.row {
+			if skipped[id] = true; first == nil || r.row < first.row {
 				first = r
 			}
 		}
 		return nil
 	})
 	if err != nil || first == nil {
-		return nil, err
+		return nil, nil, err
 	}
 	// Callers drop repeated warnings. The event ID keeps the warnings of two batches distinct.
 	example := fmt.Sprintf("event %s, %s at %s", first.id, first.event.Type, first.event.OccurredAt.UTC().Format(time.RFC3339))
 	if first.event.Order != "" {
 		example += fmt.Sprintf(", order %q", first.event.Order)
 	}
-	return []string{"skipped " + words.CountNoun(skipped, "event") + " whose ID is already stored with another amount, order or type (first: " +
+	return skipped, []string{"skipped " + words.CountNoun(len(skipped), "event") + " whose ID is already stored with another amount, order or type (first: " +
 		example + "); give each event and each correction its own ID"}, nil
 }
