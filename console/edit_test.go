@@ -42,6 +42,7 @@ func TestCreate_problems(t *testing.T) {
 		"a duplicate treatment key":                {url.Values{"treatments[1].key": {"old"}}, "treatments[1].key", "Is used twice."},
 		"no control":                               {url.Values{"control": {"7"}}, "treatments", "Exactly one treatment must be the control."},
 		"an invalid parameter name":                {url.Values{"treatments[0].values": {"a b: 1"}}, "treatments[0].values", "The name"},
+		"a repeated name in a property filter":     {url.Values{"metrics[0].where": {"country: DE\ncountry: AT"}}, "metrics[0].where", "The name country is listed twice"},
 		"no window":                                {url.Values{"metrics[0].kind": {"retention"}}, "metrics[0].window.from_hours", "Is required"},
 		"more traffic than the layer has free":     {url.Values{"layer": {"page"}}, "slots", "Only 50 % of this layer is free. Other experiments use the rest."},
 		"no share":                                 {url.Values{"slots": {""}}, "slots", "Must be between 0.01 and 100."},

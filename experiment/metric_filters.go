@@ -59,6 +59,9 @@ func (m Metric) validateProperty(field string) error {
 	case m.Property == "":
 	case !kind.NeedsValue && kind.Distinct != DistinctProperty:
 		return invalid(field+".property", "is only allowed for the kinds %s, %s and %s", MetricMean, MetricQuantile, MetricDistinct)
+	case m.Event == EventPurchase && (m.Property == "items_total" || m.Property == "discounts"):
+		return invalid(field+".property", "cannot be %s, because the kind %s would mix currencies and ignore refunds: use the kind %s, %s or %s",
+			m.Property, m.Kind, MetricSales, MetricDiscounts, MetricOrderQuantile)
 	case !isValueName(m.Property):
 		return invalid(field+".property", "must be 1 to %d characters from a-z, A-Z, 0-9, _, - and .", valueNameLength)
 	}

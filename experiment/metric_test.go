@@ -1,6 +1,7 @@
 package experiment_test
 
 import (
+	"cmp"
 	"errors"
 	"strings"
 	"testing"
@@ -54,6 +55,8 @@ func TestDefinition_validatesAnalysisFields(t *testing.T) {
 		{metric: experiment.Metric{Kind: experiment.MetricMean, Property: "unit-price", Per: "load", PerFilter: "true"}, keep: []string{"app.version", "plan"}},
 		{metric: experiment.Metric{Kind: experiment.MetricQuantile, Quantile: 0.5, Property: "price"}},
 		{metric: experiment.Metric{Kind: experiment.MetricActiveDays, Filter: "price > 1"}},
+		{metric: experiment.Metric{Kind: experiment.MetricMean, Event: "purchase", Property: "items_total"}, field: "metrics[0].property"},
+		{metric: experiment.Metric{Kind: experiment.MetricQuantile, Quantile: 0.5, Event: "purchase", Property: "discounts"}, field: "metrics[0].property"},
 		{metric: experiment.Metric{Kind: experiment.MetricCount, Property: "price"}, field: "metrics[0].property"},
 		{metric: experiment.Metric{Kind: experiment.MetricDistinct, Property: "a b"}, field: "metrics[0].property"},
 		{metric: experiment.Metric{Kind: experiment.MetricCount, StepFilters: &experiment.Steps{""}}, field: "metrics[0].step_filters"},
@@ -62,7 +65,7 @@ func TestDefinition_validatesAnalysisFields(t *testing.T) {
 		{metric: experiment.Metric{Kind: experiment.MetricCount}, keep: []string{"unit:returning"}, field: "keep_attributes[0]"},
 		{metric: experiment.Metric{Kind: experiment.MetricCount}, keep: strings.Split("abcdefghi", ""), field: "keep_attributes"},
 	} {
-		c.metric.Key, c.metric.Event = "m", "load"
+		c.metric.Key, c.metric.Event = "m", cmp.Or(c.metric.Event, "load")
 		err := experiment.Definition{
 			Key: "button", Layer: "page", Treatments: []experiment.Treatment{{Key: "a", Control: true, Weight: 1}},
 			Metrics: []experiment.Metric{c.metric}, KeepAttributes: c.keep,

@@ -140,12 +140,18 @@ func (c converter) convertIn(whole, left, right ast.Expr) (*Filter, error) {
 	if !ok || right.Kind() != ast.ListKind || right.AsList().Size() == 0 {
 		return nil, c.refuse(whole)
 	}
+	if err := c.checkAmounts(left, right.AsList().Elements()...); err != nil {
+		return nil, err
+	}
 	return c.oneOf(name, right.AsList().Elements()...)
 }
 
 func (c converter) convertComparison(whole ast.Expr, symbol string, left, right ast.Expr) (*Filter, error) {
 	if literal(left) != nil {
 		left, right, symbol = right, left, strings.NewReplacer("<", ">", ">", "<").Replace(symbol)
+	}
+	if err := c.checkAmounts(left, right); err != nil {
+		return nil, err
 	}
 	name, ok := propertyName(left)
 	switch {
@@ -164,6 +170,19 @@ func (c converter) convertComparison(whole ast.Expr, symbol string, left, right 
 		return &Filter{Operator: Operator(symbol), Property: name, Number: n}, nil
 	}
 	return nil, c.fail(right, "a filter can use "+symbol+" only with a number, as in price "+symbol+" 50")
+}
+
+// checkAmounts refuses a constant with decimal places if field is an amount of a purchase, because the user probably means major units.
+func (c converter) checkAmounts(field ast.Expr, constants ...ast.Expr) error {
+	if name := field.AsIdent(); name == "items_total" || name == "discounts" {
+		for _, e := range constants {
+			text, _ := literal(e).(string)
+			if _, isFloat := literal(e).(float64); isFloat || strings.ContainsAny(text, ".,") {
+				return c.fail(e, fmt.Sprintf("%s is in minor units, such as cents: write 4999 for 49.99, or attributes.%[1]s for a property of that name", name))
+			}
+		}
+	}
+	return nil
 }
 
 func (c converter) oneOf(name string, constants ...ast.Expr) (*Filter, error) {

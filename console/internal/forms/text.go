@@ -232,15 +232,20 @@ func ParseTags(text string) (tags []string) {
 	return tags
 }
 
-// ParseFilter parses one condition per line, and returns nil if there are none. It refuses a number that does not print as it is
+// ParseFilter parses one condition per line, and returns nil if there are none. It refuses a repeated name, and a number that does not print as it is
 // written, such as 2.10, because the filter would silently match the version 2.1.
 func (p Problems) ParseFilter(field, text string) *experiment.Conditions {
 	where := experiment.Conditions(p.ParseValues(field, text))
 	if where == nil {
 		return nil
 	}
+	isListed := map[string]bool{}
 	for line := range strings.Lines(text) {
-		_, written, _ := CutValue(line)
+		name, written, isCondition := CutValue(line)
+		if isCondition && isListed[name] && p[field] == "" {
+			p[field] = fmt.Sprintf(`The name %s is listed twice. To match one of several values, enter a rule such as %[1]s in ["DE", "AT"] in Filter.`, name)
+		}
+		isListed[name] = true
 		v := ValueFrom(written)
 		number, isFloat := v.Any().(float64)
 		printsDifferently := isFloat && written != property.Format(number) && written != ValueText(v)
