@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -96,8 +97,7 @@ func (r *reading) buildReport(ctx context.Context, e experiment.Experiment, isFr
 		if result, err = r.readResults(ctx, reportRequest{e, weights, settings, events, sink}, &out); err != nil || out.MovedOut {
 			return err
 		}
-		out.OtherUnitTypes, err = events.FindOtherUnitTypes(ctx, e, *cmp.Or(pace.First, &e.Run.StartedAt))
-		return err
+		return findUncountedEvents(ctx, events, e, *cmp.Or(pace.First, &e.Run.StartedAt), &out)
 	})
 	if err != nil {
 		return out, err
@@ -110,7 +110,7 @@ func (r *reading) buildReport(ctx context.Context, e experiment.Experiment, isFr
 	if err != nil {
 		return out, err
 	}
-	out.Edits = append(edits, result.weightEdits...)
+	out.Edits = slices.Concat(edits, result.weightEdits, listBaselineEdits(e, versions, pace.First))
 	out.KillSwitches = clipKillSwitches(listKillSwitches(versions), out, pace.First)
 	out.Withdrawals = clipWithdrawals(listWithdrawals(versions), out, pace.First)
 	if err = result.design.Evaluate(&out, result.archivedPValues); err == nil && isComplete && settings.DateRange.IsZero() {
@@ -184,7 +184,7 @@ func (r *Reporter) readResults(ctx context.Context, req reportRequest, out *Repo
 		out.Breakdown, err = c.checkBreakdown(ctx, req, out.Exposed())
 	}
 	if err != nil {
-		return result, c.explainUnknownProperty(err)
+		return result, c.explainUnknownProperty(err, req.e.KeepAttributes)
 	}
 	return result, splitOverridden(ctx, req.events, &out.LeftOut)
 }

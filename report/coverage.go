@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -65,9 +66,21 @@ func (c coverage) warnOfUncountedEvents(ctx context.Context, req reportRequest) 
 		r.MissingHistory, err = c.findMissingHistory(ctx, req)
 	}
 	if err == nil {
-		r.OtherUnitTypes, err = req.events.FindOtherUnitTypes(ctx, req.e, first)
+		err = findUncountedEvents(ctx, req.events, req.e, first, &r)
 	}
 	return r.UncountedEventWarnings(), err
+}
+
+// findUncountedEvents sets the fields of out that describe events which e's metrics cannot use.
+func findUncountedEvents(ctx context.Context, events eventsql.Scope, e experiment.Experiment, firstExposure time.Time, out *content.Report) (err error) {
+	if out.LateHistory, err = events.FindLateHistory(ctx, e); err != nil {
+		return err
+	}
+	if out.IgnoredCorrections, err = events.FindIgnoredCorrections(ctx, e); err != nil {
+		return err
+	}
+	out.OtherUnitTypes, err = events.FindOtherUnitTypes(ctx, e, firstExposure)
+	return err
 }
 
 // checkBreakdown describes when the breakdown's property became known. A unit's value can come from any earlier event, so all
@@ -82,9 +95,15 @@ func (c coverage) checkBreakdown(ctx context.Context, req reportRequest, exposed
 	return b, err
 }
 
-// explainUnknownProperty names the gaps if err says that no event has the breakdown's property, because removed events may have had it.
-func (c coverage) explainUnknownProperty(err error) error {
-	if e, ok := errors.AsType[*experiment.InvalidError](err); ok && strings.HasPrefix(e.Reason, analysis.UnknownProperty) && len(c.gaps) > 0 {
+// explainUnknownProperty adds the likely cause if err says that no event has the breakdown's property. The name may be that of a kept
+// attribute, or removed events may have had the property.
+func (c coverage) explainUnknownProperty(err error, keptAttributes []string) error {
+	e, ok := errors.AsType[*experiment.InvalidError](err)
+	switch {
+	case !ok || !strings.HasPrefix(e.Reason, analysis.UnknownProperty):
+	case slices.ContainsFunc(keptAttributes, func(name string) bool { return strings.HasSuffix(e.Reason, " "+strconv.Quote(name)) }):
+		return analysis.Invalid(e.Field, "%s, and no assignment has the kept attribute: send the attribute with the request that assigns a unit", e.Reason)
+	case len(c.gaps) > 0:
 		return analysis.Invalid(e.Field, "%s, but %s", e.Reason, c.gaps.Summarize().Describe())
 	}
 	return err

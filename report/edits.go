@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/internal/words"
@@ -87,6 +88,30 @@ func (r *Reporter) biasingEdits(ctx context.Context, e experiment.Experiment, ve
 	}
 	targetChanges, err := targetEdits(ctx, r.o.Past, e)
 	return append(out, targetChanges...), err
+}
+
+// listBaselineEdits returns the changes of the first goal's baseline_days after the first exposure, which may be nil. Runs without the
+// automatic adjustment have no such edits, because earlier releases let the user add CUPED at any time.
+func listBaselineEdits(e experiment.Experiment, versions []experiment.Version, firstExposure *time.Time) (out []Edit) {
+	if !e.Run.Method.IsAdjusted || firstExposure == nil {
+		return nil
+	}
+	for i := 1; i < len(versions); i++ {
+		v, goals := versions[i], analysis.GoalsOf(versions[i].Experiment)
+		if !isOfRun(versions[i-1], e.Run) || !isOfRun(v, e.Run) || len(goals) == 0 || v.UpdatedAt.Before(*firstExposure) {
+			continue
+		}
+		hadOtherBaseline := func(m experiment.Metric) bool {
+			return m.Key == goals[0].Key && m.BaselineDays != goals[0].BaselineDays
+		}
+		if v.State.Live() && slices.ContainsFunc(versions[i-1].Metrics, hadOtherBaseline) {
+			out = append(out, Edit{
+				Version: v.Version, At: v.UpdatedAt, Author: v.Author, Field: "baseline_days of " + goals[0].Key,
+				Why: "a method that is chosen after seeing results does not limit false positives",
+			})
+		}
+	}
+	return out
 }
 
 // unstratifiedEdits returns the first change of the weights as a biasing edit. It is used for a final result

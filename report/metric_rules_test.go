@@ -111,3 +111,37 @@ func TestMetric_explainsPurchasesWithoutAValue(t *testing.T) {
 		}
 	}
 }
+
+func TestMetric_explainsItsEmptyResult(t *testing.T) {
+	t.Parallel()
+	withMetrics := func(d *experiment.Definition) {
+		d.KeepAttributes = []string{"plan"}
+		d.Metrics = []experiment.Metric{
+			{Key: "no_number", Kind: experiment.MetricMean, Event: "view", Property: "tier"},
+			{Key: "misspelled", Kind: experiment.MetricDistinct, Event: "view", Property: "teir"},
+			{Key: "share", Kind: experiment.MetricCount, Event: "view", Per: "view", Filter: `tier == "gold"`},
+		}
+	}
+	s := newStory(t, withMetrics)
+	s.importEvents(t, withTier(newEvent(s.exposeNewUnits("a", 1)[0], "view", s.now()), "gold"))
+	r := s.readCurrentReport()
+	if value := r.Metrics[0].Results[0].Value; value.Defined {
+		t.Errorf("a mean without any number is %g", value.Value)
+	}
+	expectText(t, r, "The metric misspelled has no values to count", `these events have "tier"`, "The metric share is always 1")
+	if _, err := s.ReportWith(t.Context(), "button", report.Settings{By: "plan"}); err == nil || !strings.Contains(err.Error(), "kept attribute") {
+		t.Errorf("a breakdown by an attribute that no unit has returned %v", err)
+	}
+}
+
+func TestMetric_countCannotLoseMoreThanEverything(t *testing.T) {
+	t.Parallel()
+	s := newStory(t, func(d *experiment.Definition) {
+		d.Metrics = []experiment.Metric{{Key: "orders", Kind: experiment.MetricCount, Event: "purchase"}}
+	})
+	a, b := s.exposeNewUnits("a", 100), s.exposeNewUnits("b", 100)
+	s.recordPurchases(s.now(), append(a[:60:60], b[:3]...)...)
+	if lift := s.readCurrentReport().Metrics[0].Comparisons()[0].Intervals.Lift; !lift.Defined || lift.Low != -1 {
+		t.Errorf("the lift's interval is %+v, want it to begin at -100 %%", lift)
+	}
+}

@@ -113,6 +113,7 @@ func (s sqlStory) queryEvents() {
 		testkit.Must(s.reporter.History(ctx, "button", content.HistoryQuery{}))(s.t)
 		s.log.checkGolden(s.t, "history_"+m.Key)
 	}
+	s.reportLateHistory()
 	s.e.Metrics = metricVariants()[:1]
 	s.checkReportSQL("report_by_segment", report.Settings{By: "device"})
 	s.e.KeepAttributes = []string{"device"}
@@ -120,6 +121,7 @@ func (s sqlStory) queryEvents() {
 	s.e.KeepAttributes = nil
 	s.checkReportSQL("report_by_day", report.Settings{Days: 1})
 	s.reportUnmatchedFilter()
+	s.reportRepeatedStep()
 	s.reportLargeBreakdown()
 	s.reportStratified()
 	s.e.PlannedUnits = 100
@@ -146,6 +148,21 @@ func (s sqlStory) reportUnmatchedFilter() {
 	s.e.Metrics = []experiment.Metric{{Key: "unmatched", Kind: experiment.MetricConversion, Event: "purchase", Where: where}}
 	s.checkReportSQL("report_unmatched_filter", report.Settings{})
 	s.e.Metrics = metrics
+}
+
+func (s sqlStory) reportRepeatedStep() {
+	metrics := s.e.Metrics
+	s.e.Metrics = []experiment.Metric{{Key: "twice", Kind: experiment.MetricFunnel, Event: "rounds", Steps: &experiment.Steps{"rounds"}, Filter: "value > 1"}}
+	s.checkReportSQL("report_repeated_step", report.Settings{})
+	s.e.Metrics = metrics
+}
+
+// reportLateHistory reports on a unit whose earlier order is known only as it was after the exposure.
+func (s sqlStory) reportLateHistory() {
+	s.e.Metrics = []experiment.Metric{{Key: "buyers", Kind: experiment.MetricConversion, Event: "purchase"}}
+	s.f.importEvents(s.t, changedAt(newOrder("blue1", "old", s.at.AddDate(0, 0, -2), 100), s.at.Add(time.Hour)))
+	s.checkReportSQL("report_late_history", report.Settings{})
+	testkit.Must(s.f.pool.Exec(s.t.Context(), `DELETE FROM event WHERE order_id = 'old'`))(s.t)
 }
 
 // reportLargeBreakdown reports on an attribute with so many values and units that the checks take samples.

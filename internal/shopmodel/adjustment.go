@@ -25,7 +25,8 @@ type Effect struct {
 //
 // The units that a ratio omits take part with the influence 0, because a treatment can affect which units have events.
 func (m Metric) Adjust(units []Unit, scope Scope, control string) map[string]Effect {
-	if m.BaselineDays > 0 || m.isQuantile() {
+	hasLateHistory := (m.Event == Purchase || m.Per == Purchase) && slices.ContainsFunc(units, func(u Unit) bool { return u.HasLateHistory })
+	if m.BaselineDays > 0 || m.isQuantile() || hasLateHistory {
 		return nil
 	}
 	var all []observation

@@ -162,13 +162,13 @@ func (m Metric) distinguish(e Event) string {
 	if m.Kind == "active_days" {
 		return e.At.UTC().Format(time.DateOnly)
 	}
-	return fmt.Sprint(e.Properties[m.Property])
+	return fmt.Sprint(e.listCurrentProperties()[m.Property])
 }
 
 // valueOf returns the number that the metric reads from an event, or nil.
 func (m Metric) valueOf(e Event) *float64 {
 	if m.Property != "" && m.needsValue() {
-		return e.Properties.parseNumber(m.Property)
+		return e.listCurrentProperties().parseNumber(m.Property)
 	}
 	return e.Value
 }

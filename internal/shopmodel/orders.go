@@ -1,5 +1,16 @@
 package shopmodel
 
+// isKnownLate reports whether the order is in the history of an exposure, but its first version is dated after the end of that
+// history and has arrived after the exposure.
+func (o Order) isKnownLate(x Exposure, scope Scope) bool {
+	if len(o.Versions) == 0 {
+		return false
+	}
+	v, end := o.Versions[0], x.At.Add(-max(scope.Tolerance, day))
+	isInHistory := v.Buyer == x.User && v.PlacedAt.Before(end) && !v.PlacedAt.Before(x.At.Add(-historyPeriod)) && !v.PlacedAt.Before(scope.HistorySince)
+	return isInHistory && v.DatedAt.After(end) && v.ArrivedAt.After(x.At) && scope.hasHappened(v.ArrivedAt)
+}
+
 // resolve returns the order as one purchase of a person, followed by the order's refunds in other currencies. The result is empty
 // if the order does not count.
 func (o Order) resolve(version Version, scope Scope) []Event {
@@ -7,6 +18,7 @@ func (o Order) resolve(version Version, scope Scope) []Event {
 		return nil
 	}
 	net := Event{At: version.PlacedAt, User: version.Buyer, Type: Purchase, Properties: version.Properties, Amounts: version.Amounts, ordered: version.Amounts}
+	net.corrected = version.Corrected
 	var foreign []Event
 	for _, r := range o.Refunds {
 		switch {

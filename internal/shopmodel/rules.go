@@ -111,7 +111,15 @@ func (e Event) withFields() Properties {
 	} else if e.Value != nil {
 		all["value"] = strconv.FormatFloat(*e.Value, 'f', -1, 64)
 	}
+	maps.Copy(all, e.listCurrentProperties())
+	return all
+}
+
+// listCurrentProperties returns the properties that rules and a metric's Property read.
+func (e Event) listCurrentProperties() Properties {
+	all := Properties{}
 	maps.Copy(all, e.Properties)
+	maps.Copy(all, e.corrected)
 	return all
 }
 
@@ -127,7 +135,7 @@ func (m Metric) evaluateOwnFilters(e Event, absent Truth) Truth {
 		result = min(result, Is(name, value)(e.Properties, absent))
 	}
 	if m.Filter != "" {
-		visible := e.Properties
+		visible := e.listCurrentProperties()
 		if e.Type == m.Event { // The fields of a denominator's events mean something else.
 			visible = e.withFields()
 		}

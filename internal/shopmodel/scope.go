@@ -26,6 +26,8 @@ type Unit struct {
 	Earlier   []Event // like Events, but with the exposure as the cut-off, and only for the ID of that exposure
 	History   []Event // like Earlier, but the cut-off precedes the exposure by the tolerance, and by at least a day
 
+	HasLateHistory bool // An order of the history is known only in a state that a treatment may have caused.
+
 	Stratum        int
 	Attributes     Properties // kept with the assignment
 	IsReturning    bool
@@ -78,6 +80,7 @@ func (s Story) describeUnit(person string, first Exposure, exposures []Exposure,
 		History:     listOwnEvents(Scope{Now: scope.Now, To: first.At.Add(-max(scope.Tolerance, day))}),
 		IsReturning: s.wasActiveBefore(first.User, first.At.Add(-day)),
 	}
+	u.HasLateHistory = slices.ContainsFunc(s.Orders, func(o Order) bool { return o.isKnownLate(first, scope) })
 	if _, isErased := people.erasedAt[person]; !isErased {
 		u.Attributes = first.Attributes
 	}

@@ -67,6 +67,8 @@ type Event struct {
 
 	ordered  Amounts // of the order's version, before refunds
 	refunded Amounts // the refunds that Amounts includes, if the event stands for an order
+
+	corrected Properties // of the order's version
 }
 
 // Order is the history of one row in the shop's table of orders.
@@ -97,6 +99,12 @@ type Version struct {
 	Buyer      string
 	Properties Properties
 	Amounts
+
+	// Corrected has the values that later purchase events have given to properties. Where and breakdowns ignore these values.
+	Corrected Properties
+
+	// These times are set if the version applies from the placing, although it describes the order at the time DatedAt.
+	DatedAt, ArrivedAt time.Time
 }
 
 // Refund returns a part of an order's amounts.

@@ -84,7 +84,7 @@ func decide(r Report) (answer, winner string, standing Standing) {
 	if c.leader != nil && len(c.rivals) == 0 {
 		answer += c.alsoBeatsText()
 	}
-	caveats := c.caveatsText(r, named) + r.Checks.interactionCaveat() + r.missingEventsCaveat()
+	caveats := c.caveatsText(r, named) + r.Checks.interactionCaveat() + r.missingEventsCaveat() + r.LateHistory.caveat()
 	if answer, standing = answer+caveats, Sure; caveats != "" || len(r.Warnings) > 0 {
 		standing = Doubtful
 	}

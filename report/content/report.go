@@ -23,6 +23,10 @@ type Report struct {
 	Missing *MissingEvents `json:"missing_events,omitempty"`
 	// The months before the run whose events the adjustment lacks, although the run's final result has used them.
 	MissingHistory *MissingMonths `json:"missing_history,omitempty"`
+	// Present if orders from before the exposure are known only in a later state, and so are no valid history for variance reduction.
+	LateHistory *LateHistory `json:"late_history,omitempty"`
+	// The properties of orders whose corrections a metric's where ignores.
+	IgnoredCorrections []IgnoredCorrection `json:"ignored_corrections,omitempty"`
 	// The event types of the metrics that mostly name another unit type than the experiment's.
 	OtherUnitTypes []OtherUnitType `json:"other_unit_types,omitempty"`
 	// Set in a holdout report, whose two groups appear as treatments and whose time range appears as the run.

@@ -17,6 +17,6 @@ type OtherUnitType struct {
 }
 
 func (o OtherUnitType) warning() string {
-	return fmt.Sprintf("%s of the events %q name a unit of the type %s, but the experiment compares units of the type %s. Its metrics do not count "+
+	return fmt.Sprintf("In a sample, %s of the events %q name a unit of the type %s, but the experiment compares units of the type %s. Its metrics do not count "+
 		"these events. Send each such event also for the %[4]s.", words.Percent(o.Share), o.Event, o.UnitType, o.Expected)
 }

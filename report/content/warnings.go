@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/internal/words"
 )
 
@@ -21,7 +22,10 @@ func Warn(r Report) []string {
 	var unsigned, outOfRange []string
 	for _, m := range r.Metrics {
 		if m.UnmatchedFilter != "" {
-			out = append(out, "The filter of "+m.Metric+" matches no event. "+m.UnmatchedFilter)
+			out = append(out, m.unmatchedFilterWarning())
+		}
+		if d := m.DefinedAs; d != nil && d.Kind == experiment.MetricCount && d.Per == d.Event && d.PerFilter == "" && (d.Filter != "" || d.Where != nil) {
+			out = append(out, "The metric "+m.Metric+" is always 1, because its filter also applies to its denominator. To divide by all events, set per_filter to true.")
 		}
 		unsigned = append(unsigned, m.unsignedParts()...)
 		if n := m.LeftOut.OutOfRange; n > 0 {
@@ -65,6 +69,13 @@ func Warn(r Report) []string {
 	return append(out, r.Checks.warnings()...)
 }
 
+func (m Metric) unmatchedFilterWarning() string {
+	if d := m.DefinedAs; d != nil && d.Property != "" && d.Where == nil && len(d.Filters()) == 0 {
+		return "The metric " + m.Metric + " has no values to count. " + m.UnmatchedFilter
+	}
+	return "The filter of " + m.Metric + " matches no event. " + m.UnmatchedFilter
+}
+
 // unsignedParts returns phrases for how much of m came from browser clients without a signed user token: an exact share
 // for the main currency, and one phrase for all other currencies.
 func (m Metric) unsignedParts() (parts []string) {
@@ -87,11 +98,15 @@ func (m Metric) unsignedParts() (parts []string) {
 	return parts
 }
 
-// UncountedEventWarnings describes MissingHistory and OtherUnitTypes.
+// UncountedEventWarnings describes MissingHistory, LateHistory, IgnoredCorrections and OtherUnitTypes.
 func (r Report) UncountedEventWarnings() (warnings []string) {
 	if r.MissingHistory != nil {
 		warnings = append(warnings, "The adjustment for behavior before exposure lacks some events, so the effects can differ from the run's final result: "+
 			r.MissingHistory.Describe()+".")
+	}
+	warnings = append(warnings, r.LateHistory.warnings()...)
+	for _, c := range r.IgnoredCorrections {
+		warnings = append(warnings, c.warning())
 	}
 	for _, o := range r.OtherUnitTypes {
 		warnings = append(warnings, o.warning())

@@ -10,6 +10,7 @@ import (
 
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/report/content"
+	"github.com/xpd-platform/xpd/stats/figure"
 )
 
 // Fill computes the unit counts and the comparisons of a report into out. The caller must then call Evaluate, which adds the
@@ -116,6 +117,11 @@ func (d *Design) measureResults(ctx context.Context, s Source, m experiment.Metr
 	out.LeftOut = excludedEvents(m.Kind.Traits(), rows)
 	out.LeftOut.OpenWindow = immature
 	err = d.addResults(&out, metricMethod, currencies(m, rows), rows, caps, arms)
+	if describeMissingValues(m, rows) != "" { // The sums are 0 only because there is nothing to add.
+		for i := range out.Results {
+			out.Results[i].Value, out.Results[i].Variance = figure.Number{}, figure.Number{}
+		}
+	}
 	return out, err
 }
 

@@ -45,12 +45,17 @@ func addRobustTest(t *testSpec, metricMethod method, m experiment.Metric, strata
 		if m.Margin > 0 || !m.Kind.Traits().Share { // The variance of a rate follows from the rate itself.
 			r = r.AllowForRareLosses(means, alpha)
 		}
-		if m.Kind.Traits().Share || limitsLoss {
+		if m.Kind.Traits().Share || limitsLoss || isPlainCount(m) {
 			r.Lift = limitLoss(r.Lift)
 		}
 		return r, err
 	}
 	limitAdjustedLoss(t, limitsLoss)
+}
+
+// isPlainCount reports whether m counts events, values or days, and has no baseline that could make its estimate negative.
+func isPlainCount(m experiment.Metric) bool {
+	return (m.Kind == experiment.MetricCount || m.Kind.Traits().Distinct != 0) && m.BaselineDays == 0
 }
 
 // hasLimitedLoss reports whether a comparison is adjusted, and its sums show that the treatment can lose at most the whole value of m. Orders

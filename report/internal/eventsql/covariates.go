@@ -147,9 +147,12 @@ GROUP BY 1, 2`
 
 // readAdjustableSums reads the result of sumsSQL, together with the sums for the automatic adjustment if the run has that.
 func (s Scope) readAdjustableSums(ctx context.Context, q *Query, units string, m experiment.Metric, caps analysis.Caps, groupBy string) ([]partialSums, error) {
+	s, err := s.WithSoundHistory(ctx, m)
+	if err != nil {
+		return nil, err
+	}
 	var moments []partialSums
 	if s.usesHistory(m) {
-		var err error
 		other := s.query()
 		if moments, err = collectOnce[partialSums](ctx, s, other, "aggregate the units' histories", momentsSQL(other, s, m)); err != nil {
 			return nil, err

@@ -22,8 +22,54 @@ const (
 
 // ExplainFilter implements analysis.Source.
 func (s Scope) ExplainFilter(ctx context.Context, m experiment.Metric) (string, error) {
-	if text, err := s.explainRules(ctx, m); text != "" || err != nil || m.Where == nil || len(*m.Where) == 0 {
-		return text, err
+	for _, explain := range []func(context.Context, experiment.Metric) (string, error){s.explainRules, s.explainWhere, s.explainOrders, s.explainDistinct} {
+		if text, err := explain(ctx, m); text != "" || err != nil {
+			return text, err
+		}
+	}
+	return "", nil
+}
+
+// explainOrders returns an explanation if one of m's filters excludes all orders, although single purchase events may match.
+func (s Scope) explainOrders(ctx context.Context, m experiment.Metric) (string, error) {
+	all := eventFilter{event: experiment.EventPurchase, from: -s.tolerance, statusBeforeWindow: "before", skipUnsigned: m.SkipUnsigned}
+	var filters []eventFilter
+	for _, f := range m.Filters() {
+		if c := all; f.Event == experiment.EventPurchase {
+			c.rule = parseRule(f.Rule)
+			filters = append(filters, c)
+		}
+	}
+	if c := all; m.Event == experiment.EventPurchase && m.Where != nil {
+		c.rule, c.where = parseRule(m.Filter), m.Where
+		filters = append(filters, c)
+	}
+	count := func(c eventFilter, condition string) (int64, error) {
+		q := s.query()
+		row, err := collectOne[struct{ Orders int64 }](ctx, q, "count the orders that match the filter", `
+SELECT count(*) AS orders FROM (`+classifiedPurchasesSQL(q, s, c, experiment.MetricConversion.Traits())+`) judged WHERE fate = 'counts' AND `+condition)
+		return row.Orders, err
+	}
+	for _, c := range filters {
+		if matching, err := count(c, `NOT is_void`); err != nil {
+			return "", err
+		} else if matching > 0 {
+			continue
+		}
+		orders, err := count(all, `stands`)
+		if orders == 0 {
+			return "", err
+		}
+		return "The exposed units have " + words.CountNoun(orders, "order") + ", and none that counts matches. A filter tests whole orders, not their " +
+			"refunds or earlier versions, and never selects a cancelled order. To measure refunds or cancellations, send an event of another type for each.", nil
+	}
+	return "", nil
+}
+
+// explainWhere returns why m's where excludes all events of one type.
+func (s Scope) explainWhere(ctx context.Context, m experiment.Metric) (string, error) {
+	if m.Where == nil || len(*m.Where) == 0 {
+		return "", nil
 	}
 	types := []string{m.Event}
 	if m.Per != "" && m.PerFilter == "" {
@@ -44,26 +90,31 @@ func (s Scope) ExplainFilter(ctx context.Context, m experiment.Metric) (string, 
 	return "", nil
 }
 
-// explainRules returns why one of m's rules excludes all events of its type, or why no event has the property whose distinct values m counts.
+// explainRules returns why one of m's rules excludes all events of its type.
 func (s Scope) explainRules(ctx context.Context, m experiment.Metric) (string, error) {
-	filters := m.Filters()
-	if m.Kind.Traits().Distinct == experiment.DistinctProperty {
-		filters = append(filters, experiment.MetricFilter{Event: m.Event, Rule: strconv.Quote(m.Property) + " in attributes"})
-	}
-	for _, f := range filters {
+	for _, f := range m.Filters() {
 		if _, err := eventfilter.Parse(f.Rule); err != nil {
 			return fmt.Sprintf("This version of xpd cannot read its %s: %v.", f.Field, err), nil
 		}
 		c := filterCheck{scope: s, events: eventFilter{event: f.Event, from: -s.tolerance, skipUnsigned: m.SkipUnsigned}}
-		if text, err := c.explainRule(ctx, f.Rule); text != "" || err != nil {
+		if text, err := c.explainRule(ctx, f.Rule, "matches "+strings.Join(strings.Fields(f.Rule), " ")); text != "" || err != nil {
 			return text, err
 		}
 	}
 	return "", nil
 }
 
-// explainRule returns why a rule excludes all of the events, or "" if it does not.
-func (c filterCheck) explainRule(ctx context.Context, rule string) (string, error) {
+// explainDistinct returns an explanation if no event has the property whose distinct values m counts.
+func (s Scope) explainDistinct(ctx context.Context, m experiment.Metric) (string, error) {
+	if m.Kind.Traits().Distinct != experiment.DistinctProperty {
+		return "", nil
+	}
+	c := filterCheck{scope: s, events: eventFilter{event: m.Event, from: -s.tolerance, skipUnsigned: m.SkipUnsigned}}
+	return c.explainRule(ctx, strconv.Quote(m.Property)+" in attributes", "has the property")
+}
+
+// explainRule returns why a rule excludes all of the events, or "" if it does not. predicate says what a matching event does.
+func (c filterCheck) explainRule(ctx context.Context, rule, predicate string) (string, error) {
 	q, filter := c.scope.query(), eventFilter{rule: parseRule(rule)}
 	counts, err := collectOne[matchCounts](ctx, q, "count the events that match the filter", `
 SELECT count(*) AS events, count(*) FILTER (WHERE `+filter.eventRuleSQL(q)+`) AS matching`+c.fromSQL(q))
@@ -71,7 +122,7 @@ SELECT count(*) AS events, count(*) FILTER (WHERE `+filter.eventRuleSQL(q)+`) AS
 		return "", err
 	}
 	events := words.CountNoun(counts.Events, c.events.event+" event")
-	sentences := []string{fmt.Sprintf("The exposed units have %s, and none matches %s.", events, strings.Join(strings.Fields(rule), " "))}
+	sentences := []string{fmt.Sprintf("The exposed units have %s, and none %s.", events, predicate)}
 	for _, name := range filter.listPrintedProperties() {
 		values, err := c.explainCondition(ctx, name)
 		if err != nil {

@@ -50,13 +50,9 @@ func stepsSQL(q *Query, s Scope, m experiment.Metric) string {
 	var with, reached []string
 	steps := analysis.StepsOf(m)
 	for i, event := range steps {
-		c := eventFilter{event: event, from: -s.tolerance, statusBeforeWindow: "before", skipUnsigned: m.SkipUnsigned}
-		if c.rule = parseRule(m.StepFilter(i)); i == len(steps)-1 {
-			c.where, c.rule = m.Where, parseRule(m.Filter)
-		}
-		used, unused := `NULL::uuid[]`, ""
+		events, used, unused := stepEventsSQL(q, s, s.stepFilter(m, i)), `NULL::uuid[]`, ""
 		if slices.Contains(steps[i+1:], event) {
-			used = `(array_agg(e.id ORDER BY e.occurred_at, e.id))[:1]`
+			events, used = withDemandSQL(q, s, m, i, events), `(array_agg(e.id ORDER BY e.occurred_at, e.demand, e.id))[:1]`
 		}
 		if slices.Contains(steps[:i], event) {
 			unused = ` AND array_position(s.used, e.id) IS NULL`
@@ -65,7 +61,7 @@ func stepsSQL(q *Query, s Scope, m experiment.Metric) string {
 			with = append(with, `step1 AS (
 		SELECT unit_key, treatment, min(exposed) AS exposed, min(occurred_at) AS reached, min(occurred_at) AS began, bool_and(unsigned) AS unsigned,
 			`+used+` AS used
-		FROM (`+stepEventsSQL(q, s, c)+`) e
+		FROM (`+events+`) e
 		GROUP BY unit_key, treatment`+closed+`)`)
 		} else {
 			with = append(with, fmt.Sprintf(`step%d AS (
@@ -73,11 +69,40 @@ func stepsSQL(q *Query, s Scope, m experiment.Metric) string {
 			array_cat(s.used, %s) AS used
 		FROM step%d s JOIN (%s) e ON e.unit_key = s.unit_key AND e.treatment = s.treatment
 		WHERE e.occurred_at >= s.reached%s
-		GROUP BY s.unit_key, s.treatment, s.exposed, s.began, s.used)`, i+1, used, i, stepEventsSQL(q, s, c), window+unused))
+		GROUP BY s.unit_key, s.treatment, s.exposed, s.began, s.used)`, i+1, used, i, events, window+unused))
 		}
 		reached = append(reached, fmt.Sprintf(`SELECT unit_key, treatment, %d AS step, %s AS entered, unsigned FROM step%d`, i+1, entered, i+1))
 	}
 	return `WITH ` + strings.Join(with, ", ") + " " + strings.Join(reached, " UNION ALL ")
+}
+
+// stepFilter returns the filter for the events of a step, counted from 0.
+func (s Scope) stepFilter(m experiment.Metric, step int) eventFilter {
+	steps := analysis.StepsOf(m)
+	c := eventFilter{event: steps[step], from: -s.tolerance, statusBeforeWindow: "before", skipUnsigned: m.SkipUnsigned}
+	if c.rule = parseRule(m.StepFilter(step)); step == len(steps)-1 {
+		c.where, c.rule = m.Where, parseRule(m.Filter)
+	}
+	return c
+}
+
+// withDemandSQL adds the column demand to the events of a step. Among events with the same time, the step takes the event with the lowest
+// demand, and so leaves the events that the filters of later steps select. A nearer step outweighs all steps after it.
+func withDemandSQL(q *Query, s Scope, m experiment.Metric, step int, events string) string {
+	const columns = `SELECT unit_key, treatment, exposed, occurred_at, id, unsigned, `
+	steps, later := analysis.StepsOf(m), ""
+	for i := step + 1; i < len(steps); i++ {
+		if c := s.stepFilter(m, i); steps[i] == steps[step] && (c.where != nil || c.rule != nil) {
+			later += fmt.Sprintf(` UNION ALL %s%d FROM (%s) later`, columns, 1<<(len(steps)-i), stepEventsSQL(q, s, c))
+		}
+	}
+	if later == "" {
+		return `SELECT *, 0 AS demand FROM (` + events + `) own`
+	}
+	return `
+		` + columns + `sum(weight) AS demand
+		FROM (` + columns + `0 AS weight FROM (` + events + `) own` + later + `) wanted
+		GROUP BY unit_key, treatment, exposed, occurred_at, id, unsigned HAVING min(weight) = 0`
 }
 
 // stepEventsSQL selects the events that can complete a step. For purchases, it selects the event with the effective

@@ -1,11 +1,14 @@
 package eventsql
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/report/content"
+	"github.com/xpd-platform/xpd/report/internal/analysis"
 )
 
 // orderPropertyColumnsSQL returns the columns of the event e for filterOrdersSQL. Each property that c needs has a number, such as 0. The
@@ -28,8 +31,9 @@ func (c eventFilter) orderPropertyColumnsSQL(q *Query) (columns []string) {
 }
 
 // filterOrdersSQL keeps the orders that match c, with all of their purchase events, because a cancellation or refund rarely repeats
-// properties such as the device. Among the events that have a property, the event closest to the order's placement decides that property,
-// so an order never has two different values. Of an order's versions, only the last can decide.
+// properties such as the device. One of the events that have a property decides that property, so an order never has two different values.
+// For c.where, that is the event closest to the order's placement. Otherwise it is the effective total, or else the last total sent, or else the
+// closest refund. Of an order's versions, only the last can decide.
 //
 // If c has a property, each total gets the order's value of that property, and the refunds are omitted.
 func (c eventFilter) filterOrdersSQL(q *Query, purchases string) string {
@@ -41,9 +45,13 @@ func (c eventFilter) filterOrdersSQL(q *Query, purchases string) string {
 	distance := q.microsecondsSQL(q.differenceSQL(`occurred_at`, `coalesce(placed_at, occurred_at)`))
 	columns, conditions := []string{`*`}, []string{`true`}
 	for i := range matched + len(printed) {
+		precedence := `abs(` + distance + `)`
+		if i >= matched {
+			precedence = `items_total < 0, overruled, stands IS NOT TRUE, CASE WHEN items_total >= 0 THEN sequence_at END DESC, ` + precedence
+		}
 		decided := fmt.Sprintf(`first_value(told%d) OVER (
 				PARTITION BY %s
-				ORDER BY %s, tells%[1]d IS NOT TRUE, superseded, abs(%[4]s), sequence_at, id)`, i, orderAtCutoffSQL, isIgnored, distance)
+				ORDER BY %s, tells%[1]d IS NOT TRUE, superseded, %[4]s, sequence_at, id)`, i, orderAtCutoffSQL, isIgnored, precedence)
 		if i < matched {
 			conditions = append(conditions, fmt.Sprint(`decided`, i))
 		} else if c.fieldSQL(printed[i-matched]) != "" {
@@ -71,4 +79,30 @@ func orderFieldSQL(name string, no int) string {
 		return fmt.Sprintf(`coalesce(%s, field%d)`, sql, no)
 	}
 	return sql
+}
+
+// FindIgnoredCorrections returns the properties in the where of e's metrics that have several values among the totals of one order.
+// It skips the orders that have versions, because the last version decides.
+func (s Scope) FindIgnoredCorrections(ctx context.Context, e experiment.Experiment) (found []content.IgnoredCorrection, err error) {
+	for _, m := range analysis.MetricsOf(e) {
+		if m.Event != experiment.EventPurchase && (m.Per != experiment.EventPurchase || m.PerFilter != "") {
+			continue
+		}
+		for _, name := range (eventFilter{where: m.Where}).listProperties() {
+			q := s.query()
+			columns := `, e.order_id, e.items_total, e.valid_from, e.sender, ` + q.propertyOrNullSQL(name) + ` AS text`
+			rows, err := collectOnce[struct{ Orders int64 }](ctx, s, q, "count the orders with a corrected property", `
+SELECT count(*) AS orders FROM (
+	SELECT order_id FROM (`+exposedEventsSQL(q, s, eventFilter{event: experiment.EventPurchase}, columns)+`) total
+	WHERE NOT late AND items_total > 0 AND order_id IS NOT NULL AND occurred_at >= exposed + `+q.Arg(-s.tolerance, "interval")+`
+	GROUP BY unit_key, order_id, `+trustSQL()+` HAVING min(text) <> max(text) AND count(valid_from) = 0
+) corrected`)
+			if err != nil {
+				return nil, err
+			} else if rows[0].Orders > 0 {
+				found = append(found, content.IgnoredCorrection{Metric: m.Key, Property: name, Orders: rows[0].Orders})
+			}
+		}
+	}
+	return found, nil
 }

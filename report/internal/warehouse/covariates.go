@@ -14,6 +14,10 @@ import (
 
 // covariatesSQL is the equivalent of the function of the same name in package eventsql. It returns "" if s does not adjust m.
 func (r *session) covariatesSQL(ctx context.Context, s eventsql.Scope, m experiment.Metric) (string, error) {
+	s, err := s.WithSoundHistory(ctx, m)
+	if err != nil {
+		return "", err
+	}
 	var branches []string
 	for i, c := range eventsql.HistoryFilters(s, m) {
 		events, err := r.eventsSQL(ctx, c)

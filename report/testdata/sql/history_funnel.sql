@@ -86,19 +86,19 @@ FROM (
           0 AS out_of_range, 0 AS volume, 0 AS unsigned, period AS begins, lead(period) OVER past AS ends
         FROM (SELECT *, width_bucket(entered, $2::timestamptz[]) AS period FROM (WITH step1 AS (
               SELECT unit_key, treatment, min(exposed) AS exposed, min(occurred_at) AS reached, min(occurred_at) AS began, bool_and(unsigned) AS unsigned,
-                (array_agg(e.id ORDER BY e.occurred_at, e.id))[:1] AS used
-              FROM (SELECT * FROM (
-                  SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.id
-                  FROM event e JOIN (
-                    SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
-                      greatest(a.exposed_at, a.assigned_at) AS exposed
-                    FROM (SELECT *, unit_key AS id FROM (
-                        SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
-                        FROM assignment a
-                        LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
-                        WHERE a.run_id = $1) s) a
-                    WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
-                  WHERE e.type = $5::text AND e.occurred_at >= a.exposed + $6::interval) seen WHERE NOT late AND occurred_at >= exposed + $7::interval) e
+                (array_agg(e.id ORDER BY e.occurred_at, e.demand, e.id))[:1] AS used
+              FROM (SELECT *, 0 AS demand FROM (SELECT * FROM (
+                    SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.id
+                    FROM event e JOIN (
+                      SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
+                        greatest(a.exposed_at, a.assigned_at) AS exposed
+                      FROM (SELECT *, unit_key AS id FROM (
+                          SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
+                          FROM assignment a
+                          LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
+                          WHERE a.run_id = $1) s) a
+                      WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
+                    WHERE e.type = $5::text AND e.occurred_at >= a.exposed + $6::interval) seen WHERE NOT late AND occurred_at >= exposed + $7::interval) own) e
               GROUP BY unit_key, treatment HAVING greatest(min(exposed), min(occurred_at)) < $4::timestamptz), step2 AS (
               SELECT s.unit_key, s.treatment, s.exposed, min(e.occurred_at) AS reached, s.began, bool_and(e.unsigned) AS unsigned,
                 array_cat(s.used, NULL::uuid[]) AS used

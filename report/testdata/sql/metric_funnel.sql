@@ -85,19 +85,19 @@ FROM (
         0 AS out_of_range, 0 AS period, 1 AS volume, bool_or(unsigned)::int AS unsigned
       FROM (WITH step1 AS (
           SELECT unit_key, treatment, min(exposed) AS exposed, min(occurred_at) AS reached, min(occurred_at) AS began, bool_and(unsigned) AS unsigned,
-            (array_agg(e.id ORDER BY e.occurred_at, e.id))[:1] AS used
-          FROM (SELECT * FROM (
-              SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.id
-              FROM event e JOIN (
-                SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
-                  greatest(a.exposed_at, a.assigned_at) AS exposed
-                FROM (SELECT *, unit_key AS id FROM (
-                    SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
-                    FROM assignment a
-                    LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
-                    WHERE a.run_id = $1) s) a
-                WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
-              WHERE e.type = $4::text AND e.occurred_at >= a.exposed + $5::interval) seen WHERE NOT late AND occurred_at >= exposed + $6::interval) e
+            (array_agg(e.id ORDER BY e.occurred_at, e.demand, e.id))[:1] AS used
+          FROM (SELECT *, 0 AS demand FROM (SELECT * FROM (
+                SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.id
+                FROM event e JOIN (
+                  SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
+                    greatest(a.exposed_at, a.assigned_at) AS exposed
+                  FROM (SELECT *, unit_key AS id FROM (
+                      SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
+                      FROM assignment a
+                      LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
+                      WHERE a.run_id = $1) s) a
+                  WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
+                WHERE e.type = $4::text AND e.occurred_at >= a.exposed + $5::interval) seen WHERE NOT late AND occurred_at >= exposed + $6::interval) own) e
           GROUP BY unit_key, treatment HAVING greatest(min(exposed), min(occurred_at)) < $3::timestamptz), step2 AS (
           SELECT s.unit_key, s.treatment, s.exposed, min(e.occurred_at) AS reached, s.began, bool_and(e.unsigned) AS unsigned,
             array_cat(s.used, NULL::uuid[]) AS used
@@ -285,6 +285,62 @@ SELECT count(*) AS events, count(*) FILTER (WHERE e.properties ?| $2::text[]) AS
     WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
   WHERE e.type = $4::text AND e.occurred_at >= a.exposed + $5::interval) e WHERE NOT late AND occurred_at >= exposed + $6::interval;
 
+-- $4 = 5m0s, $5 = 999.999ms, $6 = -1m0s
+SELECT count(*) AS orders FROM (
+  SELECT *, CASE WHEN is_late OR false THEN 'after' WHEN out_of_range THEN 'out of range'
+    WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < exposed + $6::interval THEN 'before'
+    WHEN overruled OR NOT (stands OR comes_off) THEN 'corrected' ELSE 'counts' END AS fate,
+    stands AND is_void AS cancelled
+  FROM (SELECT *
+    FROM (SELECT *, first_value(told0) OVER (
+          PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late
+        ORDER BY ((sent_first OR NOT distrusted) AND NOT (superseded AND (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1))) IS NOT TRUE, tells0 IS NOT TRUE, superseded, abs((extract(epoch FROM least(greatest(occurred_at, '1000-01-01T00:00:00Z'::timestamptz), '9999-01-01T00:00:00Z'::timestamptz) - least(greatest(coalesce(placed_at, occurred_at), '1000-01-01T00:00:00Z'::timestamptz), '9999-01-01T00:00:00Z'::timestamptz)) * 1000000)::bigint), sequence_at, id) AS decided0 FROM (
+        SELECT *, items_total < 0 AND NOT overruled AND bool_or(stands AND items_total = 0) OVER whole IS NOT TRUE AS comes_off,
+          bool_or(stands AND (items_total = 0 AND (purchases > 1 OR (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OR refunds + items_total <= greatest(0, refunded_discounts + coalesce(discounts, 0)) AND refunds < 0)) OVER whole IS TRUE AS is_void
+        FROM (
+          SELECT *, CASE WHEN first_at <= earliest + $4::interval THEN first_at
+            ELSE coalesce(earliest, CASE WHEN order_id IS NULL THEN occurred_at END) END AS placed_at,
+            items_total >= 0 AND 1 = row_number() OVER (
+              PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late
+            ORDER BY overruled, items_total >= 0 DESC, items_total = 0 AND (occurred_at = latest OR sequence_at = last_sent) DESC,
+              occurred_at >= latest - $4::interval DESC, sequence_at DESC, occurred_at DESC, id) AS stands
+          FROM (
+            SELECT *, count(*) FILTER (WHERE came_first OR NOT overruled) OVER whole AS purchases,
+              sum(items_total) FILTER (WHERE items_total < 0 AND NOT overruled) OVER same_currency AS refunds,
+              sum(coalesce(discounts, 0)) FILTER (WHERE items_total < 0 AND NOT overruled) OVER same_currency AS refunded_discounts,
+              min(occurred_at) FILTER (WHERE items_total >= 0 AND came_first) OVER whole AS first_at,
+              min(occurred_at) FILTER (WHERE items_total >= 0 AND (came_first OR NOT overruled)) OVER whole AS earliest,
+              max(occurred_at) FILTER (WHERE items_total >= 0 AND NOT overruled) OVER whole AS latest,
+              max(sequence_at) FILTER (WHERE items_total >= 0 AND NOT overruled) OVER whole AS last_sent
+            FROM (
+              SELECT *, distrusted OR superseded AS overruled
+              FROM (
+                SELECT *, (sender > min(coalesce(sender, 1)) FILTER (WHERE items_total >= 0) OVER whole) IS TRUE AS distrusted,
+                  (items_total >= 0 AND sequence_at < max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole
+                    OR items_total > 0 AND occurred_at + $5::interval < max(valid_from) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole AND is_unstamped AND valid_from IS NULL AND substr(id::text, 15, 1) <> '5') IS TRUE AS superseded,
+                  sequence_at = min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole AS sent_first,
+                  sequence_at = coalesce(max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole,
+                    min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole) AS came_first
+                FROM (SELECT *, late AS is_late FROM (SELECT *, false AS out_of_range FROM (
+                      SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.id, coalesce(e.created_at, e.received_at) AS sequence_at, e.created_at IS NULL AS is_unstamped, e.valid_from,
+                        e.items_total, e.discounts, e.currency, e.order_id, e.sender, e.value, e.value::text::numeric AS digits, 0 AS scale, e.properties ?| $2::text[] AS tells0, (e.properties IS NOT NULL AND e.properties @> $3::jsonb) AS told0
+                      FROM event e JOIN (
+                        SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
+                          greatest(a.exposed_at, a.assigned_at) AS exposed
+                        FROM (SELECT *, unit_key AS id FROM (
+                            SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
+                            FROM assignment a
+                            LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
+                            WHERE a.run_id = $1) s) a
+                        WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
+                      WHERE e.type = 'purchase') e) dated) sent
+                WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)
+              ) marked) seen
+            WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late), same_currency AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late, currency)
+          ) timed) ranked
+        WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)) told) told
+    WHERE true AND decided0) purchase) judged WHERE fate = 'counts' AND NOT is_void;
+
 -- $4 = 5m0s, $5 = 999.999ms, $6 = 1ms, $7 = 999.999ms, $8 = -336h0m0s, $9 = -1m0s
 SELECT period, treatment AS cell, currency, coalesce(sum(counted), 0)::bigint AS counted, count(*) FILTER (WHERE acted) AS converted,
   coalesce(sum(amount), 0)::text AS sum, coalesce(sum(amount * amount), 0)::text AS squares, count(*) FILTER (WHERE is_capped) AS capped,
@@ -374,3 +430,22 @@ FROM (
       GROUP BY unit_key, treatment, period, currency) unit) unit
 ) unit
 GROUP BY period, treatment, currency, is_capped;
+
+-- $2 = device, $3 = device, $4 = -1m0s
+SELECT count(*) AS orders FROM (
+  SELECT order_id FROM (
+    SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.order_id, e.items_total, e.valid_from, e.sender, (CASE WHEN e.properties ->> $2::text IS NOT NULL THEN (CASE jsonb_typeof(e.properties -> $3::text) WHEN 'number' THEN trim_scale((e.properties -> $3::text)::numeric)::text
+          ELSE e.properties ->> $3::text END) COLLATE "C" END) AS text
+    FROM event e JOIN (
+      SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
+        greatest(a.exposed_at, a.assigned_at) AS exposed
+      FROM (SELECT *, unit_key AS id FROM (
+          SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
+          FROM assignment a
+          LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
+          WHERE a.run_id = $1) s) a
+      WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
+    WHERE e.type = 'purchase') total
+  WHERE NOT late AND items_total > 0 AND order_id IS NOT NULL AND occurred_at >= exposed + $4::interval
+  GROUP BY unit_key, order_id, coalesce(sender, 1) HAVING min(text) <> max(text) AND count(valid_from) = 0
+) corrected;

@@ -1,3 +1,22 @@
+-- $2 = -24h0m0s, $3 = 1µs, $4 = -24h0m0s, $5 = -24h0m0s, $6 = -2160h0m0s, $7 = -2160h0m0s, $8 = -24h0m0s
+SELECT count(*) AS orders FROM (
+  SELECT unit_key, order_id, is_rebuilt, valid_from IS NOT NULL AND received_at > exposed
+    AND (is_rebuilt OR coalesce(created_at, received_at) > exposed + $2::interval) AS is_unknown
+  FROM (
+    SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, coalesce(e.valid_from, e.occurred_at) > exposed + $5::interval AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.order_id, e.items_total, e.valid_from, e.created_at, e.received_at,
+      (e.created_at + $3::interval = e.valid_from) IS TRUE AS is_rebuilt
+    FROM event e JOIN (
+      SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
+        greatest(a.exposed_at, a.assigned_at) AS exposed
+      FROM (SELECT *, unit_key AS id FROM (
+          SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
+          FROM assignment a
+          LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
+          WHERE a.run_id = $1) s) a
+      WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
+    WHERE (e.type = 'purchase' OR e.type = '(moved purchase)' AND (e.valid_until > exposed + $4::interval)) AND e.occurred_at >= a.exposed + $6::interval) purchase
+  WHERE NOT late AND items_total >= 0 AND occurred_at >= exposed + $7::interval AND occurred_at < exposed + $8::interval) totals WHERE is_unknown;
+
 -- $2 = -24h0m0s, $3 = -24h0m0s, $4 = -2160h0m0s, $5 = 5m0s, $6 = -24h0m0s, $7 = 999.999ms, $8 = 1ms, $9 = 999.999ms, $10 = -24h0m0s, $11 = -2160h0m0s, $12 = -24h0m0s, $13 = -336h0m0s
 SELECT treatment AS cell, 0 AS period, concat_ws(',', sum(z0), sum(z1), sum(z2), sum(z3), sum(z4), sum(z5), sum(z0 * z0), sum(z0 * z1), sum(z0 * z2), sum(z0 * z3), sum(z0 * z4), sum(z0 * z5), sum(z1 * z1), sum(z1 * z2), sum(z1 * z3), sum(z1 * z4), sum(z1 * z5), sum(z2 * z2), sum(z2 * z3), sum(z2 * z4), sum(z2 * z5), sum(z3 * z3), sum(z3 * z4), sum(z3 * z5), sum(z4 * z4), sum(z4 * z5), sum(z5 * z5)) AS moments
 FROM (SELECT unit_key, treatment, exposed, least(recent, 2000000000)::bigint AS z0, least(events, 1)::bigint AS z1, least(events, 2000000000)::bigint AS z2, floor(sqrt(least(events, 2000000000) * 10000))::bigint AS z3, least(greatest(amount, -2000000000), 2000000000)::bigint AS z4, floor(sqrt(greatest(least(greatest(amount, -2000000000), 2000000000), 0) * 100))::bigint AS z5 FROM (

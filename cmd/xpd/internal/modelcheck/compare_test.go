@@ -259,6 +259,10 @@ func (c *comparison) compareResult(m mismatch, got content.Result, all map[strin
 	if expect("units", float64(got.Units), float64(want.Units)); want.Units == 0 {
 		return
 	}
+	hasSum := func(r shopmodel.Result) bool { return r.Value != 0 }
+	if m.metric.Kind == "mean" && !got.Value.Defined && !slices.ContainsFunc(slices.Collect(maps.Values(all)), hasSum) {
+		want.Value, want.Variance = math.NaN(), math.NaN() // The model has the sum 0 where no event has a value.
+	}
 	expect("the value", toFloat(got.Value), want.Value)
 	if m.metric.Per == "" { // The manual does not define this count for a ratio.
 		expect("converted", float64(got.Converted), float64(want.Converted))

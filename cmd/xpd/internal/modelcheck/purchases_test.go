@@ -10,7 +10,7 @@ import (
 )
 
 // purchaseSender sends the history of one row as plain purchase events. Such events cannot express a draft, a new time of placing
-// or a new value of a property, but a later total can add a property. A new buyer is a cancellation and a new order, unless a file can move the order.
+// or the removal of a property. A new buyer is a cancellation and a new order, unless a file can move the order.
 type purchaseSender struct {
 	*sender
 
@@ -104,6 +104,9 @@ func (p *purchaseSender) correct(v shopmodel.Version) {
 		v.ChangedAt = endOfRound(roundOf(v.At))
 	}
 	event.At, v.PlacedAt, v.Properties = p.timestamp, first.PlacedAt, maps.Clone(v.Properties)
+	v.Corrected = shopmodel.Properties{}
+	maps.Copy(v.Corrected, p.last().Corrected)
+	maps.Copy(v.Corrected, v.Properties)
 	maps.Copy(v.Properties, p.last().Properties)
 	p.current.Versions = append(p.current.Versions, v)
 	p.sendEvent(event, v.At)
@@ -134,7 +137,7 @@ func (p *purchaseSender) move(v shopmodel.Version) {
 	moved := p.last()
 	moved.At, moved.ChangedAt = v.At, endOfRound(roundOf(v.At))
 	left := moved
-	left.Status, moved.Buyer = shopmodel.Cancelled, v.Buyer
+	left.Status, moved.Buyer, moved.Corrected = shopmodel.Cancelled, v.Buyer, nil
 	p.current.Versions = append(p.current.Versions, left)
 	p.place(moved, p.current.ID)
 	p.current.Versions[0].ChangedAt = moved.ChangedAt

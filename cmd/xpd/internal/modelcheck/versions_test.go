@@ -18,6 +18,9 @@ func (s *sender) sendByTrigger(o shopmodel.Order) []shopmodel.Order {
 		if i == 0 {
 			v.ChangedAt = v.PlacedAt
 		}
+		if i == 0 && v.Status == shopmodel.Paid {
+			v.DatedAt, v.ArrivedAt = v.At, endOfRound(roundOf(v.At))
+		}
 		// While a row has no total, the trigger reports only a new buyer.
 		if previous.Status == shopmodel.Paid || v.Status == shopmodel.Paid || v.Buyer != previous.Buyer {
 			seen.Versions = append(seen.Versions, v)
@@ -64,7 +67,8 @@ func (s *sender) sendAsVersionsFile(o shopmodel.Order) []shopmodel.Order {
 			seen.Versions[i].Total, seen.Versions[i].Discounts = 0, 0
 		}
 	}
-	seen.Versions[0].ChangedAt = seen.Versions[0].PlacedAt
+	first := &seen.Versions[0]
+	first.ChangedAt, first.DatedAt, first.ArrivedAt = first.PlacedAt, first.At, endOfRound(roundOf(first.At))
 	s.writeRows(seen, viaVersionsFile)
 	return s.sendRefunds(seen, o.Refunds)
 }
@@ -74,7 +78,9 @@ func seenByFeed(o shopmodel.Order) shopmodel.Order {
 	seen := shopmodel.Order{ID: o.ID}
 	seen.Versions = slices.DeleteFunc(lastOfEachRound(o.Versions), func(v shopmodel.Version) bool { return v.Status == shopmodel.Deleted })
 	if len(seen.Versions) > 0 {
-		seen.Versions[0].ChangedAt = seen.Versions[0].PlacedAt
+		first := &seen.Versions[0]
+		loadedAt := endOfRound(roundOf(first.At))
+		first.ChangedAt, first.DatedAt, first.ArrivedAt = first.PlacedAt, loadedAt, loadedAt
 	}
 	return seen
 }
