@@ -326,3 +326,17 @@ func TestApply_warnsOfTheEndOfAnApproval(t *testing.T) {
 	o.want(200, "bob", "PUT /v1/experiments/e/agreement 1", "")
 	o.want(200, "ann", previewRoute, fmt.Sprintf(file, 2), "ends the experiment's approval")
 }
+
+func TestApply_namesWhoCausedAKeptDifference(t *testing.T) {
+	t.Parallel()
+	const export = `{%s "exported":["flag f"],"flags":[{"key":"f","default":%t,"rules":[%s]}]}`
+	o := newTeamNode(t)
+	o.want(200, "ann", applyRoute, fmt.Sprintf(export, "", false, `{"experiment":"test"}`))
+	o.createExperimentOn("ann", "test", "", "f", "false", "true")
+	o.want(200, "ann", "POST /v1/experiments/test/start", "")
+	o.want(200, "bob", "POST /v1/experiments/test/stop", "{}")
+	o.want(200, "ann", applyRoute, fmt.Sprintf(export, `"prefer":"cluster",`, true, ""))
+	if body := o.want(200, "ann", applyRoute, fmt.Sprintf(export, "", true, ""), `"part":"default"`, `"author":"bob`); strings.Contains(body, `"ann`) {
+		t.Errorf("the result blames the earlier apply: %s", body)
+	}
+}

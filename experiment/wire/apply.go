@@ -93,6 +93,9 @@ type Divergence struct {
 // Describe returns the divergence in one line, without its object.
 func (d Divergence) Describe() string {
 	change := "changed here"
+	if d.At.IsZero() {
+		change = "differs here"
+	}
 	if d.Author != "" {
 		change += " by " + d.Author
 	}

@@ -58,11 +58,11 @@ func (m *setMerger) mergeExperiment(ctx context.Context, file wire.DeclaredExper
 	return merged, err
 }
 
-// findChange returns the change since which holds has been true for the versions of an object.
-func (m *setMerger) findChange(ctx context.Context, kind, key string, holds func(definition any) bool) (change Change, _ error) {
-	h, err := m.Histories.ReadHistory(ctx, kind, key)
+// findStateChange returns the change that has given e its state.
+func (m *setMerger) findStateChange(ctx context.Context, e experiment.Experiment) (change Change, _ error) {
+	h, err := m.Histories.ReadHistory(ctx, applyplan.KindExperiment, e.Key)
 	for _, v := range slices.Backward(h.Versions) {
-		if !holds(v.Definition) {
+		if past, _ := v.Definition.(experiment.Experiment); past.State != e.State {
 			break
 		}
 		change = v.Change
@@ -80,7 +80,7 @@ func (m *setMerger) keepEndedExperiment(ctx context.Context, file wire.DeclaredE
 	if isEqual, err := Experiments().Equal(m.convertToFileForm(*stored, file, nil), file); err != nil || isEqual {
 		return archived, err
 	}
-	change, err := m.findChange(ctx, applyplan.KindExperiment, file.Key, func(v any) bool { e, _ := v.(experiment.Experiment); return e.State == stored.State })
+	change, err := m.findStateChange(ctx, *stored)
 	m.Kept = append(m.Kept, wire.Divergence{
 		Object: applyplan.KindExperiment + " " + file.Key, Cluster: string(stored.State), File: cmp.Or(string(file.State), "another definition"),
 		Author: change.Author, Reason: change.Reason, At: change.At.UTC(),

@@ -23,7 +23,8 @@ func Flags(states map[string]experiment.State, now time.Time) Kind[experiment.Fl
 	}
 	return Kind[experiment.FlagDefinition]{review: review, lists: []list{{
 		field: "rules", noun: "rule", numbered: true, identify: identifyRules, leads: isExclusion,
-		describe: func(value string) string { return decode[experiment.FlagRule](value).Describe() },
+		describe:       func(value string) string { return decode[experiment.FlagRule](value).Describe() },
+		findExperiment: func(value string) string { return decode[experiment.FlagRule](value).Experiment },
 		review: func(d threeway.Difference, past []string, hasRecord bool) threeway.Verdict {
 			verdict, isDecided := reviewExperimentRule(d, states, hasRecord)
 			switch {

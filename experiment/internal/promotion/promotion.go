@@ -56,6 +56,8 @@ type Divergence struct {
 	Part          string // such as "rule 2" or "treatment green"; empty for the whole definition
 	Cluster, File string // the two values, for people
 	IsConflict    bool   // otherwise the cluster's value stays
+
+	experiment string // the experiment whose state in the cluster decides the part, if any
 }
 
 // Merged is the result of a merge.
@@ -82,6 +84,8 @@ type list struct {
 	// review can replace the verdict on an element. past has the element's values in the history, oldest first.
 	review   func(d threeway.Difference, past []string, hasRecord bool) threeway.Verdict
 	describe func(value string) string
+	// findExperiment, if not nil, returns the key of the experiment to which an element belongs, or "".
+	findExperiment func(value string) string
 	// leads, if not nil, selects the new elements of the file that precede new elements of the cluster. fields has the file's other fields.
 	leads    func(value string, fields threeway.List) bool
 	numbered bool // people know an element by its position, and not by its key
@@ -187,12 +191,20 @@ func (m *merger) mergeList(l list, copies []threeway.List, fileFields threeway.L
 	leads := func(item threeway.Item) bool { return l.leads != nil && l.leads(item.Value, fileFields) }
 	r := threeway.Merge(base, cluster, file, threeway.Options{PreferTheirs: m.preferFile, Review: review, Leads: leads})
 	for _, d := range r.Differences {
-		if d.Verdict != threeway.TakeTheirs {
-			m.divergences = append(m.divergences, Divergence{
-				Change: m.findLastChange(listPast(d.Key)), Part: l.namePart(d.Key, cluster, file),
-				Cluster: l.describeValue(d.Ours), File: l.describeValue(d.Theirs), IsConflict: d.Verdict == threeway.Conflict,
-			})
+		if d.Verdict == threeway.TakeTheirs {
+			continue
 		}
+		out := Divergence{
+			Part: l.namePart(d.Key, cluster, file), Cluster: l.describeValue(d.Ours), File: l.describeValue(d.Theirs), IsConflict: d.Verdict == threeway.Conflict,
+		}
+		// A part that has never changed differs because an earlier apply has left out the file's change.
+		if _, hasChanged := findPrevious(listPast(d.Key)); hasChanged || out.IsConflict || !m.hasRecord {
+			out.Change = m.findLastChange(listPast(d.Key))
+		}
+		if l.findExperiment != nil {
+			out.experiment = l.findExperiment(cmp.Or(d.Ours, d.Theirs))
+		}
+		m.divergences = append(m.divergences, out)
 	}
 	if r.HasOrderConflict || !isInSameOrder(r.List, file) {
 		var orders []string

@@ -200,21 +200,36 @@ func mergeObject[T any](ctx context.Context, m *setMerger, s subject[T]) (*T, er
 	if isMerged && e.prefer == PreferCluster {
 		merged = keepDeletions(m, s, o, merged)
 	}
-	for _, d := range merged.Divergences {
-		out := wire.Divergence{Object: s.name(), Part: d.Part, Cluster: d.Cluster, File: d.File, Author: d.Author, Reason: d.Reason, At: d.At.UTC()}
+	if err := m.addDivergences(ctx, s.name(), merged.Divergences, e.prefer); err != nil || !isMerged {
+		return &s.file, err
+	}
+	return merged.Definition, nil
+}
+
+// addDivergences sorts the divergences of an object into the result.
+func (m *setMerger) addDivergences(ctx context.Context, object string, divergences []Divergence, prefer Side) error {
+	for _, d := range divergences {
+		e := findItem(m.Cluster.Experiments, func(e experiment.Experiment) bool { return e.Key == d.experiment })
+		if e.Run != nil { // The experiment's start or stop keeps its rule, unless the rule has changed since.
+			change, err := m.findStateChange(ctx, e)
+			if err != nil {
+				return err
+			}
+			if change.At.After(d.At) {
+				d.Change = change
+			}
+		}
+		out := wire.Divergence{Object: object, Part: d.Part, Cluster: d.Cluster, File: d.File, Author: d.Author, Reason: d.Reason, At: d.At.UTC()}
 		switch {
-		case !isMerged, d.IsConflict && e.prefer == PreferFile:
-			m.Replaced[s.name()] = append(m.Replaced[s.name()], out)
-		case d.IsConflict && e.prefer == "":
+		case !m.IsMerged(object), d.IsConflict && prefer == PreferFile:
+			m.Replaced[object] = append(m.Replaced[object], out)
+		case d.IsConflict && prefer == "":
 			m.Conflicts = append(m.Conflicts, out)
 		default:
 			m.Kept = append(m.Kept, out)
 		}
 	}
-	if !isMerged {
-		return &s.file, nil
-	}
-	return merged.Definition, nil
+	return nil
 }
 
 // readObject collects the states of s. If the waiting definition of e has taken effect, it becomes the base.
