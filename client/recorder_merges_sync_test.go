@@ -22,12 +22,14 @@ func TestRecorder_QueueAlias_keepsOrderThroughFailures(t *testing.T) {
 		user := func(name string, n int) client.Unit { return client.Unit{Type: "user", ID: fmt.Sprint(name, n)} }
 		random := make(chan *rand.Rand, 1)
 		random <- rand.New(rand.NewPCG(97, 0))
+		delivered := 0
 		b := balancer{clienttest.New(), func(_ string, body []byte) int {
 			r := <-random
 			defer func() { random <- r }()
 			if bytes.Contains(body, []byte("merged_at")) && r.IntN(2) == 0 {
 				return http.StatusBadGateway
 			}
+			delivered++
 			return 0
 		}}
 		r := client.NewRecorder(b.client(t), client.RecorderOptions{Logger: slog.New(slog.DiscardHandler)})
@@ -41,6 +43,9 @@ func TestRecorder_QueueAlias_keepsOrderThroughFailures(t *testing.T) {
 		testkit.NoError(t, r.Flush(t.Context()))
 		if s := r.Stats(); s.Merges != 0 || s.MergeConflicts != devices || s.Lost != 0 {
 			t.Errorf("Stats() = %+v, want %d conflicts and nothing queued or lost", s, devices)
+		}
+		if delivered != 2*devices { // Repeating a conflict would block the other queues.
+			t.Errorf("the service received %d requests, want each of the %d merges once", delivered, 2*devices)
 		}
 		testkit.NoError(t, closeWithTimeout(t, r))
 		for n := range devices {

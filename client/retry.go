@@ -219,7 +219,7 @@ func (q call) isFinal(err error) bool {
 	case p.Type == ProblemComputing:
 		return q.endsAtComputing
 	case q.background: // even a rejected token may work on another node, or a moment later
-		return isBodyError(p.Status) || p.Type == ProblemForbidden
+		return isBodyError(p.Status) || p.Type == ProblemForbidden || p.Type == ProblemNotJoined
 	case q.hedgeable && p.Type == "": // the response came from a load balancer, not from xpd
 		return p.Status < http.StatusInternalServerError && p.Status != http.StatusRequestTimeout && p.Status != http.StatusTooManyRequests
 	}
