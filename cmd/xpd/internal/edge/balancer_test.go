@@ -8,6 +8,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"net/http/httptest"
 	"os"
 	"os/exec"
 	"strings"
@@ -24,7 +25,10 @@ import (
 	"github.com/xpd-platform/xpd/internal/testkit"
 )
 
-const haproxyPath = "/usr/sbin/haproxy"
+const (
+	haproxyPath  = "/usr/sbin/haproxy"
+	noOnlineEdge = "backend 'online' has no server available"
+)
 
 func reserveAddress(t *testing.T) string {
 	t.Helper()
@@ -43,24 +47,29 @@ type balancedEdges struct {
 // startBalancedEdges starts an edge for each cluster. The clusters can be the same.
 func startBalancedEdges(t *testing.T, clusters ...*cluster) *balancedEdges {
 	t.Helper()
-	if _, err := os.Stat(haproxyPath); err != nil {
-		t.Skip("haproxy is not installed: make test installs it")
-	}
-	address := reserveAddress(t)
-	b := &balancedEdges{caller: newCaller(t, "http://"+address), log: new(logBuffer)}
-	haproxy := exec.CommandContext(t.Context(), haproxyPath, "-db", "-f", "../../../../examples/haproxy/haproxy.cfg")
-	haproxy.Env, haproxy.Stderr = []string{"XPD_BALANCER=" + address}, io.MultiWriter(b.log, t.Output())
+	b := &balancedEdges{log: new(logBuffer)}
 	for i, c := range clusters {
 		o := c.edgeOptions()
 		o.Listen, o.Lease, o.Timeout, o.Drain, o.MaxListenDelay = []string{reserveAddress(t)}, time.Second, 100*time.Millisecond, 2*time.Second, 0
 		b.options[i], b.edges[i] = o, startEdge(t, o)
 		b.edges[i].waitForStatus("/online", http.StatusOK)
-		haproxy.Env = append(haproxy.Env, fmt.Sprintf("XPD_EDGE%d=%s", i+1, o.Listen[0]))
 	}
+	b.caller = startHAProxy(t, b.log, b.options[0].Listen[0], b.options[1].Listen[0])
+	return b
+}
+
+func startHAProxy(t *testing.T, log io.Writer, edge1, edge2 string) caller {
+	t.Helper()
+	if _, err := os.Stat(haproxyPath); err != nil {
+		t.Skip("haproxy is not installed: make test installs it")
+	}
+	address := reserveAddress(t)
+	haproxy := exec.CommandContext(t.Context(), haproxyPath, "-db", "-f", "../../../../examples/haproxy/haproxy.cfg")
+	haproxy.Env, haproxy.Stderr = []string{"XPD_BALANCER=" + address, "XPD_EDGE1=" + edge1, "XPD_EDGE2=" + edge2}, io.MultiWriter(log, t.Output())
 	testkit.NoError(t, haproxy.Start())
 	t.Cleanup(func() { _ = haproxy.Wait() }) // The end of the test kills HAProxy.
 	testkit.AwaitSuccess(t, "HAProxy listens", func(ctx context.Context) error { return probeAddress(ctx, address) })
-	return b
+	return newCaller(t, "http://"+address)
 }
 
 func probeAddress(ctx context.Context, address string) error {
@@ -114,7 +123,7 @@ func TestHAProxy_servesThroughRestartsAndOutage(t *testing.T) {
 		b.restart(t, 1)
 		c.cut.Store(true)
 		b.waitForStatus("/online", http.StatusServiceUnavailable)
-		testkit.Await(t, "HAProxy has no online edge", func() bool { return b.log.contains("Running on backup") || t.Failed() })
+		testkit.Await(t, "HAProxy has no online edge", func() bool { return b.log.contains(noOnlineEdge) || t.Failed() })
 		b.want(200, "connect", "GET /xpd.js", "")
 		b.restart(t, 0)
 		c.cut.Store(false)
@@ -122,6 +131,61 @@ func TestHAProxy_servesThroughRestartsAndOutage(t *testing.T) {
 	})
 	if !t.Failed() {
 		testkit.Await(t, fmt.Sprint(events, " events are stored"), func() bool { return c.count("event") == events })
+	}
+}
+
+// startFakeEdge returns the address of a server that passes the health checks, apart from /online while isOffline is set.
+func startFakeEdge(t *testing.T, isOffline *atomic.Bool, serve http.HandlerFunc) string {
+	t.Helper()
+	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.Method == http.MethodPost {
+			_, _ = io.Copy(io.Discard, r.Body)
+			serve(w, r)
+		} else if r.URL.Path == "/online" && isOffline.Load() {
+			w.WriteHeader(http.StatusServiceUnavailable)
+		}
+	}))
+	t.Cleanup(s.Close)
+	return s.Listener.Addr().String()
+}
+
+func respondWith(text string) http.HandlerFunc {
+	return func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, text) }
+}
+
+// An offline edge knows only the units that it has served, so a unit must keep its edge when the edges go offline.
+func TestHAProxy_keepsUnitsOnTheirEdge(t *testing.T) {
+	t.Parallel()
+	var isOffline atomic.Bool
+	log := new(logBuffer)
+	c := startHAProxy(t, log, startFakeEdge(t, &isOffline, respondWith("1")), startFakeEdge(t, &isOffline, respondWith("2")))
+	listEdges := func(request, field string) (edges string) {
+		for n := range 31 {
+			edges += c.send(request, fmt.Sprintf(`{%q:{"type":"user","id":"user%d"}}`, field, n)).Body
+		}
+		return edges
+	}
+	want := listEdges(postTreatments, "unit")
+	if !strings.Contains(want, "1") || !strings.Contains(want, "2") {
+		t.Errorf("the units reached the edges %s, want both edges", want)
+	}
+	isOffline.Store(true)
+	testkit.Await(t, "HAProxy has no online edge", func() bool { return log.contains(noOnlineEdge) })
+	if treatments, merges := listEdges(postTreatments, "unit"), listEdges("POST /v1/aliases", "from"); treatments != want || merges != want {
+		t.Errorf("offline, the units reached the edges %s and their merges %s, want %s", treatments, merges, want)
+	}
+}
+
+func TestHAProxy_avoidsHangingEdge(t *testing.T) {
+	t.Parallel()
+	var hung atomic.Int64
+	hanging := startFakeEdge(t, new(atomic.Bool), func(_ http.ResponseWriter, r *http.Request) {
+		hung.Add(1)
+		<-r.Context().Done()
+	})
+	c := startHAProxy(t, io.Discard, hanging, startFakeEdge(t, new(atomic.Bool), respondWith("served")))
+	for n := 0; hung.Load() < 2 && !t.Failed(); n++ {
+		c.want(200, "served", postTreatments, fmt.Sprintf(`{"unit":{"type":"user","id":"user%d"}}`, n))
 	}
 }
 
