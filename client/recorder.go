@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -168,6 +169,7 @@ func (r *Recorder) Record(e Event) error {
 		e.CreatedAt = r.stamps.next(now)
 	}
 	e.OccurredAt, e.CreatedAt = e.OccurredAt.UTC(), e.CreatedAt.UTC()
+	e.Currency = strings.ToUpper(e.Currency)
 	var dropped []*experiment.InvalidError
 	e.Properties, dropped = experiment.AdmitProperties(e.Properties)
 	if err := checkEvent(e, now); err != nil {

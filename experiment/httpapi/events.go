@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"strings"
 	"time"
 
 	"github.com/xpd-platform/xpd/experiment"
@@ -185,7 +186,7 @@ func (in *eventInput) toEvent(now time.Time) (experiment.Event, error) {
 	}
 	return experiment.Event{
 		ID: id, Unit: unit, Type: in.Type, OccurredAt: at, Value: in.Value,
-		ItemsTotal: (*int64)(in.ItemsTotal), Discounts: (*int64)(in.Discounts), Currency: in.Currency, Order: string(in.OrderID),
+		ItemsTotal: (*int64)(in.ItemsTotal), Discounts: (*int64)(in.Discounts), Currency: strings.ToUpper(in.Currency), Order: string(in.OrderID),
 	}, nil
 }
 

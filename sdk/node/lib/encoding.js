@@ -36,7 +36,7 @@ function buildEvent(unit, type, given, log) {
     properties: fields.properties ? convertFields("property", fields.properties, convertProperty, log) : undefined,
     items_total: convertOptional("itemsTotal", fields.itemsTotal, convertAmount),
     discounts: convertOptional("discounts", fields.discounts, convertAmount),
-    currency: convertOptional("currency", fields.currency, (_, currency) => String(currency)),
+    currency: convertOptional("currency", fields.currency, (_, currency) => String(currency).toUpperCase()),
     order_id: convertOptional("orderId", fields.orderId, formatID),
   };
   if (type !== "purchase") {
@@ -44,7 +44,7 @@ function buildEvent(unit, type, given, log) {
       throw new TypeError('only an event of type "purchase" can have itemsTotal, discounts, currency or orderId');
     }
   } else if (event.items_total === undefined || !/^[A-Z]{3}$/.test(event.currency || "")) {
-    throw new TypeError('a purchase needs itemsTotal, and a currency code in upper case such as "EUR"');
+    throw new TypeError('a purchase needs itemsTotal, and a currency code such as "EUR"');
   }
   return event;
 }

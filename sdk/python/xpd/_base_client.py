@@ -114,7 +114,7 @@ class BaseClient:
                 "properties": encoding.convert_fields("property", properties, encoding.convert_property, session.log) or None,
                 "items_total": None if items_total is None else encoding.convert_amount("items_total", items_total),
                 "discounts": None if discounts is None else encoding.convert_amount("discounts", discounts),
-                "currency": currency,
+                "currency": None if currency is None else str.upper(currency),
                 "order_id": None if order_id is None else format_id("order_id", order_id),
             }
             event = {name: field for name, field in fields.items() if field is not None}

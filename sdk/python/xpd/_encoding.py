@@ -119,4 +119,4 @@ def check_money(event: Mapping[str, Any]) -> None:
         if event.keys() & {"items_total", "discounts", "currency", "order_id"}:
             raise ValueError('only an event of type "purchase" can have items_total, discounts, currency or order_id')
     elif "items_total" not in event or not re.fullmatch("[A-Z]{3}", event.get("currency", "")):
-        raise ValueError('a purchase needs items_total, and a currency code in upper case such as "EUR"')
+        raise ValueError('a purchase needs items_total, and a currency code such as "EUR"')
