@@ -2,6 +2,7 @@ package yamlfile
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -44,7 +45,7 @@ func convertNode(n *yaml.Node, depth int) ([]byte, error) {
 			if key == duplicate {
 				return nil, &Error{Line: key.Line, Err: fmt.Errorf("the key %s appears twice", key.Value)}
 			}
-			if err := checkComment(key, value); err != nil {
+			if err := cmp.Or(checkComment(key, value), checkComma(n, key, value)); err != nil {
 				return nil, err
 			}
 			text, err := convertNode(value, depth+1)

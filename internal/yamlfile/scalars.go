@@ -35,6 +35,14 @@ func checkNumber(n *yaml.Node) error {
 	return &Error{n.Line, fmt.Errorf("the value %s is ambiguous: write %[1]q for the text, or %s for the number", n.Value, digits), true}
 }
 
+// checkComma returns an *Error if a key in braces has no value. Such a key is the rest of a text with a comma, as in {price: 9,99}.
+func checkComma(mapping, key, value *yaml.Node) error {
+	if mapping.Style&yaml.FlowStyle == 0 || value.ShortTag() != "!!null" || value.Value != "" {
+		return nil
+	}
+	return &Error{key.Line, fmt.Errorf("%s is empty: enter a value, or put text that contains a comma in quotes", key.Value), true}
+}
+
 // checkComment returns an *Error if a field has no value because its text starts with #, as in color: #fff.
 func checkComment(key, value *yaml.Node) error {
 	comment := key.LineComment + value.LineComment

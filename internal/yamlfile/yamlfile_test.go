@@ -42,6 +42,7 @@ func TestParseAll(t *testing.T) {
 		"a: [9223372036854775808, 2.10, .5]\n":                  `{"a":[9223372036854775808,2.10,0.5]}`,
 		"a: [1:30, 1e+3, '01234', 1.2.3, 0, -0.5]\nb: # none\n": `{"a":["1:30",1e+3,"01234","1.2.3",0,-0.5],"b":null}`,
 		"zip: 01234\n":                                          `line 1: the value 01234 is ambiguous: write "01234" for the text, or 1234 for the number`,
+		"a: {price: 9,99}\n":                                    "line 1: 99 is empty: enter a value, or put text that contains a comma in quotes",
 		"zip: 08540\n":                                          `line 1: the value 08540 is ambiguous: write "08540" for the text, or 8540 for the number`,
 		"a: [0x1F]\n":                                           `line 1: the value 0x1F is ambiguous: write "0x1F" for the text, or 31 for the number`,
 		"a: 2027_01\n":                                          `line 1: the value 2027_01 is ambiguous: write "2027_01" for the text, or 202701 for the number`,
