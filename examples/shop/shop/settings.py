@@ -29,6 +29,7 @@ DATABASES = {
         "OPTIONS": _database,
     },
 }
+TEST_RUNNER = "shop.test_runner.PrimaryRunner"
 DEFAULT_AUTO_FIELD = "django.db.models.BigAutoField"
 
 # The session has the visitor ID and the cart. As a cookie, the session needs no database.

@@ -25,4 +25,4 @@ CREATE TRIGGER track_order AFTER INSERT OR UPDATE OR DELETE ON shop_order FOR EA
 
 class Migration(migrations.Migration):
     dependencies = [("shop", "0002_xpd_schema")]
-    operations = [migrations.RunSQL(CREATE_TRIGGER, "DROP FUNCTION track_order, version_of_order CASCADE")]
+    operations = [migrations.RunSQL(CREATE_TRIGGER, "DROP FUNCTION IF EXISTS track_order, version_of_order CASCADE")]
