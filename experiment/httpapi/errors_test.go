@@ -163,7 +163,7 @@ func TestEvents_validatedIndependently(t *testing.T) {
 		{"a refund with a positive discount", with(4, `1999`, `-1`), "rejected", "discounts"},
 		{"an amount with a fraction", with(5, `1999`, `19.99`), "rejected", "items_total"},
 		{"a negative discount", with(6, `200,`, `-2000,`), "rejected", "discounts"},
-		{"an invalid currency", with(7, `EUR`, `eur`), "rejected", "currency"},
+		{"an invalid currency", with(7, `EUR`, `euro`), "rejected", "currency"},
 		{"the future", with(8, `03:00:00Z`, `03:07:02Z`), "rejected", "occurred_at"},
 		{"an empty time", with(9, `2026-05-04T03:00:00Z`, ``), "rejected", "occurred_at"},
 		{"an omitted time", with(10, `"occurred_at":"2026-05-04T03:00:00Z",`, ``), "accepted", ""},
@@ -178,6 +178,7 @@ func TestEvents_validatedIndependently(t *testing.T) {
 		{"a property with an invalid name", with(19, `"currency"`, `"properties":{"cart size":3},"currency"`), "accepted", "properties.cart size"},
 		{"a property out of range", with(20, `"currency"`, `"properties":{"size":1e999},"currency"`), "accepted", "properties.size"},
 		{"properties without names", with(21, `"currency"`, `"properties":["mobile"],"currency"`), "rejected", "properties"},
+		{"a currency in lower case", with(22, `EUR`, `eur`), "accepted", ""},
 	}
 	events := make([]string, len(tests))
 	for i, tt := range tests {
@@ -204,7 +205,7 @@ func TestEvents_validatedIndependently(t *testing.T) {
 			t.Errorf("%s: %+v, want %s with field %q", tt.name, r, tt.result, want)
 		}
 	}
-	if len(a.store.events) != 6 {
-		t.Errorf("%d events are stored, want the 6 that were accepted", len(a.store.events))
+	if len(a.store.events) != 7 {
+		t.Errorf("%d events are stored, want the 7 that were accepted", len(a.store.events))
 	}
 }

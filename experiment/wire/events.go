@@ -31,8 +31,8 @@ type Event struct {
 	ItemsTotal *int64 `json:"items_total,omitempty" jsonschema:"minimum=-100000000000000,maximum=100000000000000"`
 	// The discounts of a purchase, in minor units. The amount is at most zero in a refund, and otherwise at least zero.
 	Discounts *int64 `json:"discounts,omitempty" jsonschema:"minimum=-100000000000000,maximum=100000000000000"`
-	// Required for a purchase: an ISO 4217 code.
-	Currency string `json:"currency,omitempty" jsonschema:"pattern=^[A-Z]{3}$"`
+	// Required for a purchase: an ISO 4217 code, in upper or lower case.
+	Currency string `json:"currency,omitempty" jsonschema:"pattern=^[A-Za-z]{3}$"`
 	// Identifies the order of a purchase. Reports use the latest total of an order, minus the refunds of the order.
 	OrderID string `json:"order_id,omitempty" jsonschema:"maxLength=256"`
 

@@ -1,6 +1,7 @@
 package conformance
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -65,7 +66,7 @@ func (s scenario) testPurchase(t *testing.T) {
 	properties := map[string]experiment.Value{
 		"city": experiment.StringValue("Köln"), "items": experiment.IntValue(3), "gift": experiment.BoolValue(true),
 	}
-	buy(t, s.app, id, purchase{OrderID: "A-17", Properties: properties})
+	buy(t, s.app, id, purchase{OrderID: "A-17", Currency: "eur", Properties: properties})
 	testkit.NoError(t, s.app.close())
 	e := s.expectStored(t, id, treatment, 1)[0]
 	if e.Type != "purchase" || e.OrderID != "A-17" || *e.ItemsTotal != 1999 || e.Currency != "EUR" || !maps.Equal(e.Properties, properties) {
@@ -277,7 +278,7 @@ func show(t *testing.T, d driver, id any) string {
 
 func buy(t *testing.T, d driver, id any, p purchase) {
 	t.Helper()
-	p.ItemsTotal, p.Currency = 1999, "EUR"
+	p.ItemsTotal, p.Currency = 1999, cmp.Or(p.Currency, "EUR")
 	if r := d.execute(command{Op: "purchase", User: id, Purchase: p}); !r.OK {
 		t.Errorf("the purchase of %v was not queued: %+v", id, r)
 	}
