@@ -32,6 +32,18 @@ type TreatmentInput struct {
 
 	Weight *int                       `json:"weight"` // required if another treatment has a weight; with 0, the treatment gets no new units
 	Values map[string]json.RawMessage `json:"values"`
+
+	// IsControl replaces Control if it is set. A treatment with an explicit false never becomes the control by default.
+	IsControl *bool `json:"control,omitempty"`
+}
+
+// MarshalJSON also encodes Control, which IsControl would otherwise hide.
+func (in TreatmentInput) MarshalJSON() ([]byte, error) {
+	type plain TreatmentInput
+	if in.IsControl == nil && in.Control {
+		in.IsControl = new(true)
+	}
+	return json.Marshal(plain(in))
 }
 
 // Parse returns a valid definition or an *InvalidError. It fills in the defaults that do not depend on the cluster.
@@ -83,14 +95,26 @@ func parseTreatments(inputs []TreatmentInput) (_ []Treatment, err error) {
 			return nil, err
 		}
 	}
-	if len(inputs) > 0 && !slices.ContainsFunc(treatments, func(t Treatment) bool { return t.Control }) {
-		treatments[max(0, slices.IndexFunc(treatments, func(t Treatment) bool { return t.Key == "control" }))].Control = true
+	if i := findDefaultControl(inputs); i >= 0 && !slices.ContainsFunc(treatments, func(t Treatment) bool { return t.Control }) {
+		treatments[i].Control = true
 	}
 	return treatments, nil
 }
 
+// findDefaultControl returns the index of the treatment with the key "control", or else of the first treatment. It skips the treatments
+// that state whether they are the control, and returns -1 if all do.
+func findDefaultControl(inputs []TreatmentInput) int {
+	if i := slices.IndexFunc(inputs, func(in TreatmentInput) bool { return in.IsControl == nil && in.Key == "control" }); i >= 0 {
+		return i
+	}
+	return slices.IndexFunc(inputs, func(in TreatmentInput) bool { return in.IsControl == nil })
+}
+
 func (in TreatmentInput) parse(field string) (Treatment, error) {
 	t := in.Treatment
+	if in.IsControl != nil {
+		t.Control = *in.IsControl
+	}
 	if in.Weight != nil {
 		t.Weight = *in.Weight
 	} else if !t.Emptied {
