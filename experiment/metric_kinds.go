@@ -42,6 +42,7 @@ type MetricTraits struct {
 	LaterWindow bool // needs a window that begins after the exposure
 	Money       bool // purchases only, in minor units; each currency is summed separately
 	NeedsValue  bool // an event without a value adds nothing and is reported as excluded
+	Counts      bool // each event adds 0 or 1, so the value is never negative
 
 	Distinct Distinction // If set, Adds may use the column is_new, which is true for a unit's first event with its value or day.
 
@@ -66,7 +67,7 @@ func MetricKinds() []MetricTraits {
 		Choice: "conversion rate", Caption: "Share of {units} with a {event}{where}",
 		Heading: "rate", What: "share of units", From: " with an event ",
 	}, {
-		Kind: MetricCount, Additive: true, Adds: "1::numeric", AddsOrder: "(stands AND NOT cancelled)::int::numeric",
+		Kind: MetricCount, Additive: true, Counts: true, Adds: "1::numeric", AddsOrder: "(stands AND NOT cancelled)::int::numeric",
 		Choice: "event count", Caption: "Number of {events}{where} per {per}",
 		Heading: "mean", What: "number per unit", From: " of events ",
 	}, {
@@ -98,11 +99,11 @@ func MetricKinds() []MetricTraits {
 		Choice: "quantile of order totals", Caption: "Quantile of the totals of orders{where}",
 		Heading: "value", What: "quantile of the order totals", From: ", from events ",
 	}, {
-		Kind: MetricDistinct, Additive: true, Distinct: DistinctProperty, Adds: "is_new::int::numeric",
+		Kind: MetricDistinct, Additive: true, Counts: true, Distinct: DistinctProperty, Adds: "is_new::int::numeric",
 		Choice: "distinct values of a property", Caption: "Distinct {values} of {events}{where} per {per}",
 		Heading: "mean", What: "number per unit of the distinct values", From: " of events ",
 	}, {
-		Kind: MetricActiveDays, Additive: true, Distinct: DistinctDay, Adds: "is_new::int::numeric",
+		Kind: MetricActiveDays, Additive: true, Counts: true, Distinct: DistinctDay, Adds: "is_new::int::numeric",
 		Choice: "active days", Caption: "Days with a {event}{where} per {per}",
 		Heading: "mean", What: "number per unit of the days in UTC", From: " with an event ",
 	}}

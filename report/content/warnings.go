@@ -24,7 +24,7 @@ func Warn(r Report) []string {
 		if m.UnmatchedFilter != "" {
 			out = append(out, m.unmatchedFilterWarning())
 		}
-		if d := m.DefinedAs; d != nil && d.Kind == experiment.MetricCount && d.Per == d.Event && d.PerFilter == "" && (d.Filter != "" || d.Where != nil) {
+		if m.DefinedAs != nil && dividesCountByItself(*m.DefinedAs) {
 			out = append(out, "The metric "+m.Metric+" is always 1, because its filter also applies to its denominator. To divide by all events, set per_filter to true.")
 		}
 		unsigned = append(unsigned, m.unsignedParts()...)
@@ -67,6 +67,13 @@ func Warn(r Report) []string {
 		out = append(out, warning)
 	}
 	return append(out, r.Checks.warnings()...)
+}
+
+// dividesCountByItself reports whether m is a filtered count of events whose denominator has the same events and the same filter.
+func dividesCountByItself(m experiment.Metric) bool {
+	traits := m.Kind.Traits()
+	countsAllEvents, isFiltered := traits.Counts && traits.Distinct == 0, m.Filter != "" || m.Where != nil
+	return countsAllEvents && isFiltered && m.Per == m.Event && m.PerFilter == ""
 }
 
 func (m Metric) unmatchedFilterWarning() string {

@@ -55,7 +55,7 @@ func addRobustTest(t *testSpec, metricMethod method, m experiment.Metric, strata
 
 // isPlainCount reports whether m counts events, values or days, and has no baseline that could make its estimate negative.
 func isPlainCount(m experiment.Metric) bool {
-	return (m.Kind == experiment.MetricCount || m.Kind.Traits().Distinct != 0) && m.BaselineDays == 0
+	return m.Kind.Traits().Counts && m.BaselineDays == 0
 }
 
 // hasLimitedLoss reports whether a comparison is adjusted, and its sums show that the treatment can lose at most the whole value of m. Orders
