@@ -126,9 +126,6 @@ func (k Kind[T]) Merge(o Object[T], prefer Side) (Merged[T], error) {
 
 // mergeDeletion merges a file with an object that the cluster has deleted, or has never had.
 func (k Kind[T]) mergeDeletion(o Object[T], prefer Side) (Merged[T], error) {
-	if o.Base == nil && len(o.History) == 0 && o.Deletion.At.IsZero() {
-		return Merged[T]{Definition: &o.File}, nil
-	}
 	d := Divergence{Change: o.Deletion, Cluster: "deleted", File: "defined", IsConflict: true}
 	if o.Base != nil {
 		isUnchanged, err := k.Equal(*o.Base, o.File)
@@ -142,6 +139,11 @@ func (k Kind[T]) mergeDeletion(o Object[T], prefer Side) (Merged[T], error) {
 			d.File = "needed by the " + o.NewUser
 		default:
 			d.IsConflict = false
+		}
+	}
+	if len(o.History) == 0 && o.Deletion.At.IsZero() { // With a base, an earlier apply has left the object out because of a hold.
+		if d.Cluster = "not created"; d.IsConflict {
+			return Merged[T]{Definition: &o.File}, nil
 		}
 	}
 	if d.IsConflict && prefer == PreferFile {
