@@ -159,20 +159,24 @@ func TestHAProxy_keepsUnitsOnTheirEdge(t *testing.T) {
 	var isOffline atomic.Bool
 	log := new(logBuffer)
 	c := startHAProxy(t, log, startFakeEdge(t, &isOffline, respondWith("1")), startFakeEdge(t, &isOffline, respondWith("2")))
-	listEdges := func(request, field string) (edges string) {
+	listEdges := func(request, body string) (edges string) {
 		for n := range 31 {
-			edges += c.send(request, fmt.Sprintf(`{%q:{"type":"user","id":"user%d"}}`, field, n)).Body
+			edges += c.send(request, strings.Replace(body, "UNIT", fmt.Sprintf(`{"type":"user","id":"user%d"}`, n), 1)).Body
 		}
 		return edges
 	}
-	want := listEdges(postTreatments, "unit")
+	want := listEdges(postTreatments, `{"unit":UNIT}`)
 	if !strings.Contains(want, "1") || !strings.Contains(want, "2") {
 		t.Errorf("the units reached the edges %s, want both edges", want)
 	}
 	isOffline.Store(true)
 	testkit.Await(t, "HAProxy has no online edge", func() bool { return log.contains(noOnlineEdge) })
-	if treatments, merges := listEdges(postTreatments, "unit"), listEdges("POST /v1/aliases", "from"); treatments != want || merges != want {
-		t.Errorf("offline, the units reached the edges %s and their merges %s, want %s", treatments, merges, want)
+	for request, body := range map[string]string{
+		postTreatments: `{"unit":UNIT}`, "POST /v1/treatments/batch": `{"requests":[{"unit":UNIT}]}`, "POST /v1/aliases": `{"from":UNIT}`,
+	} {
+		if got := listEdges(request, body); got != want {
+			t.Errorf("offline, %s reached the edges %s, want %s", request, got, want)
+		}
 	}
 }
 
