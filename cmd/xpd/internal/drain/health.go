@@ -112,7 +112,7 @@ func (h health) listFindings(database string, now time.Time) []finding.Finding {
 			Problem: fmt.Sprintf("the database %s has %s from SQL tracking, and the latest invalid row has the reason %q",
 				database, words.CountNoun(h.status.Rejected, "rejected row"), reasons[0].Reason),
 			Do: "read the table xpd.rejected in that database and correct the calls; then queue the rows again or delete them; " +
-				"if a migration has dropped a function of the trigger, create the function again and send all orders again",
+				"if a migration has dropped a function of the trigger, create the function again, send all orders again and cancel the deleted orders",
 		})
 	}
 	if now.Sub(h.reusedAt) < reportRejectionFor {

@@ -40,10 +40,12 @@ func TestTrigger_survivesMigrations(t *testing.T) {
 	s.syncAndExpectTable()
 	s.expect("shop", "SELECT reason FROM xpd.rejected", "")
 
+	s.change("INSERT INTO orders (id, user_id) VALUES (1042, 7)") // The manual cancels this order.
 	migrate("ALTER TABLE orders DROP currency CASCADE")
-	s.change("INSERT INTO orders (total) VALUES (50)")
-	s.expect("shop", "SELECT reason LIKE '%version_of_order%does not exist%' FROM xpd.rejected", "true")
+	s.change("INSERT INTO orders (total) VALUES (50); DELETE FROM orders WHERE id = 1042")
+	s.expect("shop", "SELECT DISTINCT reason LIKE '%version_of_order%does not exist%' FROM xpd.rejected", "true")
 	migrate("ALTER TABLE orders ADD currency text DEFAULT 'EUR';" + createFunction + ";" + s.readResendStatement())
+	s.change(s.findInManual(`SELECT xpd.track\('purchase', 'user', 7,[^;]+`))
 	s.change("INSERT INTO orders (total) VALUES (60)")
 	s.syncAndExpectTable()
 }
