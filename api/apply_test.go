@@ -246,6 +246,24 @@ func TestApply_mergesAnExperiment(t *testing.T) {
 	o.want(200, "ann", applyRoute+"?accept_bias=1", excluding, "change flag f")
 }
 
+func TestApply_countsANewTreatmentAsAChangeOfTheSplit(t *testing.T) {
+	t.Parallel()
+	const export = `{%s "merge":true,"experiments":[{"key":"e","treatments":[{"key":"a"},{"key":"b"}%s]}]}`
+	for prefer, want := range map[string]string{"cluster": "[90 10 0]", "file": "[1 1 1]"} {
+		o := newTeamNode(t)
+		o.want(200, "ann", applyRoute, fmt.Sprintf(export, "", ""))
+		o.want(200, "bob", "PATCH /v1/experiments/e", `{"treatments":[{"key":"a","control":true,"weight":90},{"key":"b","weight":10}]}`)
+		o.want(409, "ann", applyRoute, fmt.Sprintf(export, "", `,{"key":"c"}`), "the traffic split: changed here by bob")
+		o.want(200, "ann", applyRoute, fmt.Sprintf(export, `"prefer":"`+prefer+`",`, `,{"key":"c"}`))
+		o.want(200, "ann", applyRoute, fmt.Sprintf(export, "", `,{"key":"c"}`), `"steps":[]`)
+		var e struct{ Treatments []struct{ Weight int } }
+		testkit.NoError(t, json.Unmarshal([]byte(o.want(200, "ann", "GET /v1/experiments/e", "")), &e))
+		if got := strings.NewReplacer("{", "", "}", "").Replace(fmt.Sprint(e.Treatments)); got != want {
+			t.Errorf("with a preference for the %s, the weights are %s, want %s", prefer, got, want)
+		}
+	}
+}
+
 func TestApply_waitingFlag(t *testing.T) {
 	t.Parallel()
 	o := newTeamNode(t)

@@ -1,6 +1,7 @@
 package promotion
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -10,7 +11,7 @@ import (
 )
 
 // reviewWeights makes two changes of the traffic split a conflict, even if they change different treatments. Merging the weights one by one
-// would give a split that neither side has chosen. A withdrawal is no change of the split.
+// would give a split that neither side has chosen. A new treatment is a change of the split, but a withdrawal is not.
 func reviewWeights(o Object[wire.DeclaredExperiment], m Merged[wire.DeclaredExperiment], prefer Side) Merged[wire.DeclaredExperiment] {
 	if o.Base == nil {
 		return m
@@ -22,7 +23,9 @@ func reviewWeights(o Object[wire.DeclaredExperiment], m Merged[wire.DeclaredExpe
 			keys = append(keys, t.Key)
 		}
 	}
-	base, cluster, file := describeSplit(*o.Base, keys), describeSplit(*o.Cluster, keys), describeSplit(o.File, keys)
+	clusterKeys := slices.Concat(keys, listAddedTreatments(*o.Cluster, *o.Base, o.File))
+	fileKeys := slices.Concat(keys, listAddedTreatments(o.File, *o.Base, *o.Cluster))
+	base, cluster, file := describeSplit(*o.Base, keys), describeSplit(*o.Cluster, clusterKeys), describeSplit(o.File, fileKeys)
 	if cluster == base || file == base || cluster == file {
 		return m
 	}
@@ -30,18 +33,30 @@ func reviewWeights(o Object[wire.DeclaredExperiment], m Merged[wire.DeclaredExpe
 	if prefer == PreferFile {
 		preferred = o.File
 	}
-	for _, key := range keys {
-		findTreatment(*m.Definition, key).Weight = findTreatment(preferred, key).Weight
+	for _, key := range slices.Concat(clusterKeys, fileKeys) {
+		if t := findTreatment(*m.Definition, key); t != nil { // A treatment that the preferred side lacks gets no new units.
+			t.Weight = cmp.Or(findTreatment(preferred, key), &experiment.Treatment{}).Weight
+		}
 	}
 	conflict := Divergence{Part: "the traffic split", Cluster: cluster, File: file, IsConflict: true}
 	for _, v := range slices.Backward(o.History) {
-		if describeSplit(v.Definition, keys) != cluster {
+		if describeSplit(v.Definition, clusterKeys) != cluster {
 			break
 		}
 		conflict.Change = v.Change
 	}
 	m.Divergences = append(m.Divergences, conflict)
 	return m
+}
+
+// listAddedTreatments returns the keys of the treatments of e that get new units, and that neither base nor other has.
+func listAddedTreatments(e, base, other wire.DeclaredExperiment) (keys []string) {
+	for _, t := range e.Treatments {
+		if t.Weight > 0 && findTreatment(base, t.Key) == nil && findTreatment(other, t.Key) == nil {
+			keys = append(keys, t.Key)
+		}
+	}
+	return keys
 }
 
 func findTreatment(e wire.DeclaredExperiment, key string) *experiment.Treatment {
