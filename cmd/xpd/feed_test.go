@@ -2,13 +2,17 @@ package main
 
 import (
 	"bytes"
+	"encoding/json"
 	"errors"
 	"fmt"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 
+	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/cmd/xpd/internal/command"
 	"github.com/xpd-platform/xpd/feed/trial"
 	"github.com/xpd-platform/xpd/internal/pgtest"
@@ -64,6 +68,29 @@ func TestFeedTest_examplesPassAndCanFail(t *testing.T) {
 		err = run(t.Context(), []string{"feed", "test", filepath.Join(dir, "a")}, command.Streams{Out: &out, Err: &out})
 		if (err != nil) != (tt.old != "") || !strings.Contains(out.String(), tt.want) {
 			t.Errorf("%s: %v; want %s in:\n%s", tt.to, err, tt.want, &out)
+		}
+	}
+}
+
+func TestFeedDryRun_exitCodes(t *testing.T) {
+	t.Parallel()
+	for _, tt := range []struct {
+		result client.FeedComparison
+		want   error
+	}{
+		{client.FeedComparison{Orders: 1, Equal: 1}, nil},
+		{client.FeedComparison{Orders: 1, Different: 1}, command.ExitError{Code: 2}},
+		{client.FeedComparison{Orders: 1, Equal: 1, Notes: []string{"the feed would reject 1 row"}}, command.ExitError{Code: 2}},
+		{client.FeedComparison{Error: "the query has failed"}, command.ExitError{Code: 1}},
+	} {
+		node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			w.Header().Set("Content-Type", "application/json")
+			_ = json.NewEncoder(w).Encode(tt.result)
+		}))
+		t.Cleanup(node.Close)
+		err := run(t.Context(), []string{"feed", "run", "orders", "--dry-run", "--server", node.URL}, command.Streams{Out: t.Output(), Err: t.Output()})
+		if !errors.Is(err, tt.want) {
+			t.Errorf("%+v: got %v, want %v", tt.result, err, tt.want)
 		}
 	}
 }

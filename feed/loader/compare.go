@@ -47,7 +47,7 @@ func (s Store) CompareOrders(ctx context.Context, f feed.Feed, limit int) (resul
 	if err := c.readSource(ctx, s); err != nil {
 		return result, err
 	}
-	const consequence = "so the dry run has not looked for orders that only xpd has"
+	const consequence = "so reports may count these orders wrongly, and the dry run lists them as extra if xpd has them"
 	if c.rejected > 0 {
 		c.notes = append(c.notes, fmt.Sprintf("the feed would reject %s, %s: correct such rows or exclude them in the query; the first reason is: %s",
 			words.CountNoun(c.rejected, "row"), consequence, sanitize(c.firstReason)))
@@ -55,8 +55,7 @@ func (s Store) CompareOrders(ctx context.Context, f feed.Feed, limit int) (resul
 	if c.hasNullCursor {
 		c.notes = append(c.notes, fmt.Sprintf("rows whose %s is NULL are not read, %s: give these rows a value with coalesce", f.From.Cursor, consequence))
 	}
-	hasAllRows := len(c.notes) == 0
-	result, err = c.orders.Finish(ctx, limit, hasAllRows)
+	result, err = c.orders.Finish(ctx, limit)
 	result.Notes = c.notes
 	return result, err
 }

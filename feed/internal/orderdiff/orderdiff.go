@@ -140,9 +140,8 @@ func (c *Comparison) readEvents(ctx context.Context, conn *pgx.Conn) error {
 	return err
 }
 
-// Finish compares the rows with the stored orders, and lists up to limit differences. It looks for the orders that only xpd has if
-// hasAllRows is true.
-func (c *Comparison) Finish(ctx context.Context, limit int, hasAllRows bool) (wire.FeedComparison, error) {
+// Finish compares the rows with the stored orders, and lists up to limit differences.
+func (c *Comparison) Finish(ctx context.Context, limit int) (wire.FeedComparison, error) {
 	t := tally{FeedComparison: wire.FeedComparison{Kinds: map[string]int64{}, Skipped: map[string]int64{}}, limit: limit}
 	if err := pgtx.ReadLong(ctx, c.DB, "event, unit, alias", c.readEvents); err != nil {
 		return t.FeedComparison, fmt.Errorf("read the stored orders: %w", err)
@@ -154,7 +153,7 @@ func (c *Comparison) Finish(ctx context.Context, limit int, hasAllRows bool) (wi
 		o, key := order{}, min(peekKey(rows), peekKey(events))
 		o.rows, rowsErr = takeRecords[tableRow](rows, key)
 		o.events, eventsErr = takeRecords[storedEvent](events, key)
-		if err = errors.Join(rowsErr, eventsErr, ctx.Err()); err == nil && (hasAllRows || len(o.rows) > 0) {
+		if err = errors.Join(rowsErr, eventsErr, ctx.Err()); err == nil {
 			t.add(o, c.Began)
 		}
 	}

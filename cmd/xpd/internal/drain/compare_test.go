@@ -133,7 +133,7 @@ func TestDryRun_followsTheRulesOfReports(t *testing.T) {
 	}
 
 	s.change("UPDATE orders SET user_id = NULL WHERE id = 5")
-	if c := compare(0); c.Kinds["extra"] != 0 || !strings.Contains(fmt.Sprint(c.Notes), "would reject 1 row") {
+	if c := compare(0); c.Kinds["extra"] != 1 || !strings.Contains(fmt.Sprint(c.Notes), "would reject 1 row") {
 		t.Errorf("with an invalid row, got %+v", c)
 	}
 	s.change("ALTER TABLE orders RENAME total TO amount")

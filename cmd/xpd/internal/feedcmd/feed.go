@@ -222,7 +222,7 @@ type runFeedCmd struct {
 	From string `placeholder:"TIME" help:"Reload the rows that changed at the source since this time: a UTC date (2026-12-01), a timestamp ('2026-12-01 14:05+01:00') or an age (36h)."`
 	To   string `placeholder:"TIME" help:"Reload only the rows that changed before this time. Takes the same formats as --from."`
 
-	DryRun bool `help:"Load nothing, and list the orders that differ between the feed's PostgreSQL query and xpd. The exit code is 2 if any order differs."`
+	DryRun bool `help:"Load nothing, and list the orders that differ between the feed's PostgreSQL query and xpd. The exit code is 2 if any order differs or is invalid."`
 	Limit  int  `default:"20" placeholder:"N" help:"Number of different orders that --dry-run lists, up to 10,000."`
 }
 

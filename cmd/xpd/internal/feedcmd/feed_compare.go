@@ -16,7 +16,7 @@ import (
 	"github.com/xpd-platform/xpd/internal/words"
 )
 
-// compareOrders prints the orders that differ between the feed's query and xpd. The exit code is 2 if any order differs.
+// compareOrders prints the orders that differ between the feed's query and xpd. The exit code is 2 if any order differs or is invalid.
 func (c *runFeedCmd) compareOrders(ctx context.Context, f feedSession) error {
 	if c.From != "" || c.To != "" || c.NoWait {
 		return errors.New("a dry run compares all orders and waits for the result: remove --from, --to and --no-wait")
@@ -40,7 +40,7 @@ func (c *runFeedCmd) compareOrders(ctx context.Context, f feedSession) error {
 		return command.ExitError{Code: 1}
 	}
 	err = output.Print(f.Out, f.JSON, result, func(out io.Writer) error { return printComparison(out, result) })
-	if err == nil && result.Different > 0 {
+	if err == nil && (result.Different > 0 || len(result.Notes) > 0) {
 		return command.ExitError{Code: command.ExitChanges}
 	}
 	return err
