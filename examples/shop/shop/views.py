@@ -87,8 +87,8 @@ def sign_up(request: HttpRequest) -> HttpResponse:
         return render(request, "shop/sign_up.html", {"form": form})
     with transaction.atomic():
         account = form.save()
+        login(request, account)  # This call can empty the session, and so replace the visitor ID.
         record_sign_up(get_visitor_id(request), account.id)
-    login(request, account)
     request.session["name"] = account.username
     return redirect("cart")
 
