@@ -161,6 +161,9 @@ func (r *reader) readDocument(top *yaml.Node) {
 	for name, list := range yamlfile.Fields(top) {
 		read, ok := kinds[name.Value]
 		switch {
+		case name.Value == "key":
+			r.addProblem(name.Line, "treatments", "is required in a file with a single experiment")
+			return
 		case !ok:
 			r.addProblem(name.Line, name.Value, "is not a valid key: use layers, domains, segments, metrics, flags or experiments")
 		case list.ShortTag() == "!!null":

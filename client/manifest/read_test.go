@@ -85,6 +85,7 @@ func TestRead_problems(t *testing.T) {
 		"invalid rule":          {`'!segment("staff")'`, `country = "DE"`, "shop.yaml:11: eligible:"},
 		"invalid filter":        {"state: running", "metrics: [{key: m, kind: count, event: view, filter: 'a.contains(\"b\")'}]", "shop.yaml:18: metrics[0].filter: line 1"},
 		"unknown state":         {"state: running", "state: walking", "shop.yaml:18: state: unknown value"},
+		"a single experiment":   {"experiments:", "key: button\nvariants:", "shop.yaml:7: treatments: is required"},
 		"unknown top-level key": {"experiments:", "experiment:", "shop.yaml:7: experiment: is not a valid key: use layers, domains"},
 		"invalid segment rule":  {`email.endsWith("@shop.example")`, "email.endsWith(", "shop.yaml:6: rule:"},
 		"duplicate segment":     {"  - key: staff\n", "  - key: staff\n  - key: staff\n", "shop.yaml:6: key: segment staff is already declared in"},
