@@ -113,8 +113,7 @@ func (r *Recorder) countMergeConflict(ctx context.Context, cause error) {
 	total := r.mergeConflicts
 	r.mu.Unlock()
 	if r.log.allows("merge conflict") {
-		r.o.Logger.WarnContext(ctx, "xpd: the IDs of a queued merge stay separate; generate a new anonymous ID whenever a user signs out",
-			"conflicts", total, "error", cause)
+		r.o.Logger.WarnContext(ctx, "xpd: the IDs of a queued merge stay separate", "conflicts", total, "error", cause)
 	}
 }
 

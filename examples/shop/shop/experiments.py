@@ -1,7 +1,7 @@
 """The shop's connection to xpd.
 
 Flags and treatments always use the visitor ID, also after a sign-in. Orders use the account's ID. Each sign-in merges the two IDs, so
-reports count one user. No page depends on when xpd stores the merge.
+reports count one user. No page has to wait until xpd stores the merge.
 """
 
 from uuid import uuid4
