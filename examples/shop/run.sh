@@ -19,7 +19,8 @@ XPD_URLS=$(sed -E 's#[^=,]+=([^:]+:[0-9]+)[0-9:]*#http://\1#g' "$cluster_dir/clu
 unset XPD_CA XPD_TOKEN XPD_TOKEN_FILE PGCTL_CA PGCTL_TOKEN PGCTL_TOKEN_FILE
 export XPD_URLS XPD_SERVER=$XPD_URLS PGCTL_SERVER=$XPD_URLS
 dsn=$(pgctl dsn --user shop --database shop 2>/dev/null) ||
-  die "no cluster responds at $XPD_URLS. Run make run in another terminal, wait for Ready, and run make shop again."
+  die "no cluster responds at $XPD_URLS. Run make run in another terminal, wait for Ready, and run make shop again." \
+    "The shop does not support a cluster with --secure."
 if (: <>"/dev/tcp/127.0.0.1/$port") 2>/dev/null; then
   die "port $port is in use. If the shop is running, open http://localhost:$port. For another port, run make shop SHOP_PORT=$((port + 1))."
 fi
