@@ -24,13 +24,7 @@ type holdRow struct {
 // reviewHolds returns the holds of the affected flags after the change c, which tx has written. It reports the holds that a step of a merged
 // apply lifts, and refuses an approval that would lift a hold which is younger than the request.
 func reviewHolds(ctx context.Context, tx pgx.Tx, c impact.Change, a impact.Assessment, gate *tables.Gate, note experiment.Note) ([]holdRow, error) {
-	var flags []string
-	for _, f := range a.Flags {
-		flags = append(flags, f.Flag)
-	}
-	if c.Kind == impact.KindFlag && !slices.Contains(flags, c.Key) { // A kill switch need not change a value.
-		flags = append(flags, c.Key)
-	}
+	flags := listAffectedFlags(c, a)
 	if len(flags) == 0 || c.Tester != nil {
 		return nil, nil
 	}
@@ -64,6 +58,16 @@ func reviewHolds(ctx context.Context, tx pgx.Tx, c impact.Change, a impact.Asses
 		}
 	}
 	return rows, nil
+}
+
+func listAffectedFlags(c impact.Change, a impact.Assessment) (flags []string) {
+	for _, f := range a.Flags {
+		flags = append(flags, f.Flag)
+	}
+	if c.Kind == impact.KindFlag && !slices.Contains(flags, c.Key) { // A kill switch need not change a value.
+		flags = append(flags, c.Key)
+	}
+	return flags
 }
 
 // isPromotedSQL reports whether the apply of an exported file has stored the proposal or change request $2 for the object $1.

@@ -134,35 +134,38 @@ func (r HoldReview) narrowHold(h Hold) (_ Hold, remains bool) {
 	return h, canIntersect(h.Units...)
 }
 
-// listLosses returns a hold with only the value and the units for each loss, including the losses that a kill switch hides, and the loss
-// of a schedule's last step.
-func (r HoldReview) listLosses(flag string) (losses []Hold) {
-	now := r.before.change.Now
-	for _, v := range []view{{}, {resumed: true}} {
-		old, next := r.before.listBranches(flag, v), r.after.listBranches(flag, v)
-		var values []experiment.Value
-		for _, m := range findMoves(old, next, now) {
-			if isLaunch(r.before.flags[flag], m) {
-				continue
-			}
-			if !slices.Contains(values, m.From) {
-				values = append(values, m.From)
-			}
-			if r.rejectsTreatment(flag, m) {
-				losses = append(losses, Hold{Value: m.From})
-			}
-		}
-		times := listTimes(now, old, next)
-		for _, value := range values {
-			for _, at := range slices.Compact([]time.Time{now, times[len(times)-1]}) {
-				if units := []unitSet{selectUnits(old, value, at), selectUnits(next, value, at).complement()}; canIntersect(units...) {
-					losses = append(losses, Hold{Value: value, Units: units})
-				}
-			}
-		}
-	}
+// listLosses returns a hold with only the value and the units for each loss, including the losses that a kill switch hides.
+func (r HoldReview) listLosses(flag string) []Hold {
+	losses := slices.Concat(r.listLossesInView(flag, view{}), r.listLossesInView(flag, view{resumed: true}))
 	if togglesFlagSwitch(r.before, r.after) && r.IsUrgent() && flag == r.before.change.Key {
 		losses = append(losses, Hold{})
+	}
+	return losses
+}
+
+// listLossesInView returns the losses in one view, both now and after a schedule's last step.
+func (r HoldReview) listLossesInView(flag string, v view) (losses []Hold) {
+	now := r.before.change.Now
+	old, next := r.before.listBranches(flag, v), r.after.listBranches(flag, v)
+	var values []experiment.Value
+	for _, m := range findMoves(old, next, now) {
+		if isLaunch(r.before.flags[flag], m) {
+			continue
+		}
+		if !slices.Contains(values, m.From) {
+			values = append(values, m.From)
+		}
+		if r.rejectsTreatment(flag, m) {
+			losses = append(losses, Hold{Value: m.From})
+		}
+	}
+	times := listTimes(now, old, next)
+	for _, value := range values {
+		for _, at := range slices.Compact([]time.Time{now, times[len(times)-1]}) {
+			if units := []unitSet{selectUnits(old, value, at), selectUnits(next, value, at).complement()}; canIntersect(units...) {
+				losses = append(losses, Hold{Value: value, Units: units})
+			}
+		}
 	}
 	return losses
 }
