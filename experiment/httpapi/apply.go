@@ -19,7 +19,7 @@ import (
 
 // ChangeSet is a transaction in which several changes of the definitions take effect together.
 type ChangeSet struct {
-	Store interface {
+	Store interface { //nolint:interfacebloat // A set can change every kind of definition.
 		Layers
 		Experiments
 		Past

@@ -54,7 +54,7 @@ func (s *Store) applyWaitingExposures(ctx context.Context, u experiment.Unit) er
 	}
 	var waiting []exposure
 	err := s.db.Read(ctx, func(ctx context.Context, c *pgx.Conn) (err error) {
-		rows, _ := c.Query(ctx, waitingExposuresSQL, [16]byte(u.Key())) //nolint:rowserrcheck // CollectRows returns any error.
+		rows, _ := c.Query(ctx, waitingExposuresSQL, [16]byte(u.Key())) // CollectRows returns any error.
 		waiting, err = pgx.CollectRows(rows, pgx.RowToStructByPos[exposure])
 		return err
 	})

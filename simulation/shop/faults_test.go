@@ -116,12 +116,13 @@ type customer struct {
 // readCustomers returns the accounts by user name.
 func readCustomers(t *testing.T, db *pgx.Conn) map[string]customer {
 	t.Helper()
-	rows := testkit.Must(db.Query(t.Context(), `
+	const sql = `
 		SELECT u.username, u.id::text, count(DISTINCT i.order_id), coalesce(sum(i.price) * 100, 0)::bigint
 		FROM auth_user u
 		LEFT JOIN shop_order o ON o.customer_id = u.id
 		LEFT JOIN shop_item i ON i.order_id = o.id AND NOT i.is_refunded
-		GROUP BY u.id`))(t)
+		GROUP BY u.id`
+	rows, _ := db.Query(t.Context(), sql) // CollectRows returns the error.
 	customers := map[string]customer{}
 	for _, c := range testkit.Must(pgx.CollectRows(rows, pgx.RowToStructByPos[customer]))(t) {
 		customers[c.Name] = c

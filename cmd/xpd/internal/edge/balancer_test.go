@@ -94,7 +94,8 @@ func (b *balancedEdges) visitDuring(t *testing.T, fault func()) int {
 	var ended atomic.Bool
 	for range 2 {
 		visitors.Go(func() {
-			for isLast := false; !isLast && !t.Failed(); time.Sleep(5 * time.Millisecond) {
+			pace := time.Tick(5 * time.Millisecond)
+			for isLast := false; !isLast && !t.Failed(); <-pace {
 				isLast = ended.Load()
 				b.want(200, `"live":"on"`, postTreatments, `{"unit":{"type":"user","id":"ann"},"flags":["live"]}`)
 				b.want(200, `"accepted":1`, postEvents, newEvent())

@@ -152,7 +152,7 @@ func (e *edge) serve(ctx context.Context, l listener) error {
 	// The address stays open meanwhile, so that an application with only this edge has no longer gap in a restart.
 	conns.waitUntilNone(ctx, min(cmp.Or(e.MaxRetireTime, defaultRetireTime), e.Drain/2), http.StateNew, http.StateActive, http.StateIdle)
 	closeErr := l.Close()
-	<-failed // Serve reports only that the listener is closed.
+	<-failed //nolint:errcheck // Serve reports only that the listener is closed.
 	conns.waitUntilNone(ctx, firstRequestTime, http.StateNew)
 	if srv.Shutdown(ctx) != nil {
 		_ = srv.Close() // The remaining requests are not acknowledged, so their clients retry.

@@ -12,7 +12,7 @@ import (
 )
 
 // Querier is a connection or a transaction.
-type Querier interface { //nolint:iface // pgstore and its packages share this interface
+type Querier interface {
 	Query(ctx context.Context, sql string, args ...any) (pgx.Rows, error)
 }
 
