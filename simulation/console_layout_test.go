@@ -20,6 +20,7 @@ import (
 	"github.com/chromedp/cdproto/security"
 	"github.com/chromedp/chromedp"
 
+	"github.com/xpd-platform/xpd/client/manifest"
 	"github.com/xpd-platform/xpd/internal/access"
 	"github.com/xpd-platform/xpd/simulation/localcluster"
 )
@@ -54,6 +55,7 @@ func TestLayout(t *testing.T) { //nolint:paralleltest // see faults_test.go
 		sharePath := installLayoutData(tab, t, cluster, dir)
 		crawler.checkLinkedPages()
 		crawler.checkReviewedDraft()
+		crawler.checkFlagPreviews()
 		crawler.checkUnlinkedPages(sharePath)
 	})
 }
@@ -88,6 +90,18 @@ func (c *layoutCrawler) checkReviewedDraft() {
 	}
 	c.checkAfter("draft-approved", "experiments/"+draftKey)
 	c.checkAfter("draft-start", "experiments/"+draftKey+"/steps/start")
+}
+
+// checkFlagPreviews checks the preview of a rollback, and the comparison with an export that changes the same flag.
+func (c *layoutCrawler) checkFlagPreviews() {
+	c.t.Helper()
+	c.checkAfter("flag-editor", "flags/"+longFlag, press("Edit rule 1"), see("Remove rule"))
+	c.do(press("Roll back to 0 %"), see("Users that get another value"))
+	c.checkPage("flag-preview")
+	export := manifest.ExportMarker + "\nflags: [{key: " + longFlag + ", default: " + longWord + "}, {key: " + longName + ", default: false}]"
+	c.checkAfter("definitions-conflict", "upload/definitions", fill("Or paste the contents", export), press("Preview changes"), see("Conflicts"))
+	c.do(tick("Replace them with the files' changes"), press("Preview changes"), see("After the change"))
+	c.checkPage("definitions-plan")
 }
 
 // checkUnlinkedPages checks the responses to forms, an error page and a share link's page. It ends the session.
