@@ -64,7 +64,7 @@ func TestApply_conflicts(t *testing.T) {
 	o := newTeamNode(t)
 	o.want(200, "ann", applyRoute, exportOfFlag(50, ""))
 	o.setPercent(0)
-	o.want(409, "ann", applyRoute, exportOfFlag(80, ""), "merge-conflict", "flag f: rule 1: changed here by bob", "(errors)")
+	o.want(409, "ann", applyRoute, exportOfFlag(80, ""), "merge-conflict", "flag f: rule 1: changed here by bob at", "(errors)")
 	o.want(200, "ann", applyRoute, exportOfFlag(80, `"prefer":"cluster",`), `"steps":[]`)
 	o.want(200, "ann", applyRoute, exportOfFlag(80, ""), `"steps":[]`, `"kept"`)
 	o.want(200, "ann", applyRoute, exportOfFlag(100, `"prefer":"file",`), "replaces: rule 1")

@@ -97,7 +97,7 @@ func (d Divergence) Describe() string {
 		change = "differs here"
 	}
 	if d.Author != "" {
-		change += " by " + d.Author
+		change += " by " + experiment.AuthorName(d.Author)
 	}
 	if !d.At.IsZero() {
 		change += " at " + d.At.UTC().Format("2006-01-02 15:04 MST")

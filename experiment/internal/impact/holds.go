@@ -56,7 +56,7 @@ func (h Hold) DescribeUndoing() string {
 func DescribeAuthor(author, reason string, at time.Time) string {
 	text := "at " + at.UTC().Format("2006-01-02 15:04 MST")
 	if author != "" {
-		text = "by " + author + " " + text
+		text = "by " + experiment.AuthorName(author) + " " + text
 	}
 	if reason != "" {
 		text += " (" + reason + ")"
