@@ -158,6 +158,9 @@ func (s *shop) record(events []experiment.Event) {
 	}
 }
 
+// dateVersionsSQL makes each version describe its order at the time from which it applies, so that the orders are a valid history.
+const dateVersionsSQL = `UPDATE event SET created_at = valid_from WHERE valid_from IS NOT NULL`
+
 // change applies every operation that creates a second version of a row to some of the units.
 func (s *shop) change(units int) {
 	ctx := s.t.Context()
@@ -193,6 +196,7 @@ func (s *shop) change(units int) {
 	// Some purchases become versions of orders, and some of these become the copies that an earlier buyer keeps.
 	s.exec(`UPDATE event SET valid_from = occurred_at + (get_byte(uuid_send(id), 2) % 8 - 1) * interval '12 hours'
 		WHERE order_id = 'b' AND get_byte(uuid_send(id), 3) % 4 < 3`)
+	s.exec(dateVersionsSQL)
 	s.exec(`UPDATE event SET type = '(moved purchase)', valid_until = valid_from + interval '3 days'
 		WHERE order_id = 'b' AND type = 'purchase' AND get_byte(uuid_send(id), 3) % 8 = 0`)
 	// Only an earlier release could store these values.

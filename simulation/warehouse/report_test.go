@@ -195,6 +195,16 @@ func testReportsMatchPostgreSQL(t *testing.T, b *bed) { //nolint:thelper // this
 		}
 	}
 
+	// A few orders that became known too late end the adjustment in all segments.
+	b.exec(`UPDATE event SET created_at = NULL WHERE valid_from IS NOT NULL`)
+	revise(`{"key": "orders", "kind": "count", "event": "purchase"}
+{"key": "pg_top_order", "kind": "sales", "event": "purchase", "per": "purchase", "cap_quantile": 0.9}`)
+	b.caughtUp()
+	if r := b.same(report.Settings{By: "device", Conflicting: true}); r.LateHistory == nil {
+		t.Error("the report has no late history")
+	}
+	b.exec(dateVersionsSQL)
+
 	b.exec(`UPDATE run SET history_since = $1`, s.begin.AddDate(0, 0, -25))
 	revise(usual)
 	_, err := b.MoveExperiment(t.Context(), "button", experiment.StateStopped, 0)

@@ -17,7 +17,8 @@ import (
 
 // countLateOrders counts the orders in the history c whose state at the end of the history is unknown. All groups of a breakdown share the result.
 func (s Scope) countLateOrders(ctx context.Context, c eventFilter) (int64, error) {
-	s.breakdown, s.segment, s.endsAtExposure, s.cutoffOffset = nil, 0, true, c.cutoffOffset
+	s.breakdown, s.segment, s.Only = nil, 0, nil
+	s.endsAtExposure, s.cutoffOffset = true, c.cutoffOffset
 	totalsSQL := func(q *Query) string {
 		return `
 	SELECT unit_key, order_id, is_rebuilt, valid_from IS NOT NULL AND received_at > exposed
