@@ -109,7 +109,15 @@ func TestCompat_roster(t *testing.T) { //nolint:paralleltest // see faults_test.
 	}
 	goBack()
 	upgrade()
-	made, err := admin.AddToken(ctx, pgcluster.Holder{Name: "dan", Roles: []string{"dba"}})
+	dan := pgcluster.Holder{Name: "dan", Roles: []string{"dba"}}
+	made, err := admin.AddToken(ctx, dan)
+	must(testkit.Until(ctx, "the leader to have a status report of the upgraded node", func() bool {
+		if err != nil && strings.Contains(err.Error(), "upgrade all nodes first") {
+			made, err = admin.AddToken(ctx, dan)
+			return false
+		}
+		return true
+	}))
 	must(err)
 	gone, err := admin.AddToken(ctx, pgcluster.Holder{Name: "gone", Roles: []string{"dba"}})
 	must(err)
