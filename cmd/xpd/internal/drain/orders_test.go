@@ -342,7 +342,7 @@ func TestTrackOrder_countsCartsAndRefundsOfTheManual(t *testing.T) {
 	s.change("INSERT INTO orders (user_id, currency, created_at) VALUES (NULL, 'eur', now() - interval '1 day'); UPDATE orders SET total = 70, user_id = 1")
 	s.expect("shop", "SELECT kind FROM xpd.queue UNION ALL SELECT reason FROM xpd.rejected", "")
 	s.change("UPDATE orders SET placed_at = now(), user_id = 2")
-	s.change(s.findInManual(`SELECT xpd.track\('purchase'[^;]+`))
+	s.change(s.findInManual(`SELECT xpd.track\('purchase', 'user', user_id[^;]+`))
 	s.drain()
 	if got := s.sumOrders("e"); got != "map[2:[1 5000]]" {
 		t.Errorf("got %s, want one order with its total minus the refund", got)
