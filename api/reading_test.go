@@ -106,7 +106,7 @@ func testInvalidProperties(s testNode) {
 	for path, body := range map[string]string{
 		"/v1/events":        events(event(201, "pia", rest)),
 		"/v1/import/events": fmt.Sprintf(`{"unit_type":"user","rows":[{"id":%q,"unit":"pia",%s}]}`, eventID(202), rest),
-		"/v1/import/events/part?unit_type=user&part=1&import=" + eventID(203): "pia\t" + eventID(203) + "\tpurchase\t\t\t1999\t\tEUR\t\t" + properties,
+		"/v1/import/events/part?unit_type=user&part=1&import=" + eventID(203): "pia\t" + eventID(203) + "\tpurchase\t\t\t1999\t\teur\t\t" + properties,
 	} {
 		s.want(server, path, body, 200, "properties.address: is ignored: must be at most 256 bytes")
 	}

@@ -123,7 +123,7 @@ func parseEventCells(unitType string, f []string, now time.Time, warns *warnings
 	if e.ID, err = experiment.ParseEventID(f[1]); err != nil {
 		return e, err
 	}
-	e.Type, e.Currency, e.Order = f[2], f[7], importedOrder(f[8], warns)
+	e.Type, e.Currency, e.Order = f[2], strings.ToUpper(f[7]), importedOrder(f[8], warns)
 	if e.OccurredAt, err = parseMicroseconds("occurred_at", f[3]); err != nil {
 		return e, err
 	}
