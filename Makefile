@@ -209,7 +209,7 @@ faults: deps build gotestsum ## inject faults into real processes and, as root, 
 
 .PHONY: sites
 sites: deps build gotestsum ## as root: switch over, partition, lose and promote two sites under load, and print the pauses; options: RUN=pattern
-	@scripts/install-deps.sh servers
+	@scripts/install-deps.sh faults
 	@scripts/test.sh sites
 
 .PHONY: soak

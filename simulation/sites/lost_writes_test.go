@@ -153,11 +153,10 @@ func (b bed) expectStoredOrListed(l *ledger, primary pgcluster.NodeID) int {
 }
 
 // Both sites accept writes during a partition. The old site's primary dies when it has begun to read its old data, and the new primary dies
-// while it stores the rows.
+// while it stores the rows. Either kill can interrupt a rewind, after which the node needs a clone.
 func TestLostWrites_ofUnfencedSite(t *testing.T) { //nolint:paralleltest // a cluster needs the whole machine
 	b := startOnHosts(t)
 	l := b.startButton("n1")
-	defer b.forbidClones()()
 	stopEast, stopWest := b.keepVisiting(l, "n2"), b.keepVisiting(l, "n5")
 	b.await("the load runs", func() bool { return l.size() > 300 })
 	b.cutLink()
