@@ -17,7 +17,15 @@ type Forced struct {
 	To     pgcluster.NodeID `json:"to,omitempty"` // The node to promote. The default is the node that has the most WAL.
 	Reason string           `json:"reason"`
 	Loss   *DataLoss        `json:"loss,omitempty"` // The minimum loss. It is set once a node that may be missing commits is chosen.
+
+	Timeline pgcluster.Timeline `json:"timeline,omitempty"` // The lowest timeline that the promotion may create. It is set together with the loss.
 }
+
+// The lost nodes may have started epochs and timelines of which the survivors know nothing, so a forced failover skips numbers of both.
+const (
+	forcedEpochGap    = 1000
+	forcedTimelineGap = timelineGap / 5 // A promotion of the standby site must still get a later timeline.
+)
 
 // DataLoss is the WAL that a node was known to be missing when it was promoted without a quorum. The real loss can be larger,
 // because the lost primary may have written after its last report.
@@ -30,6 +38,9 @@ type DataLoss struct {
 
 // String summarizes the loss in one phrase.
 func (l DataLoss) String() string {
+	if l.Bytes == 0 {
+		return fmt.Sprintf("any commits after WAL position %s are lost; their number is unknown", l.Has)
+	}
 	out := fmt.Sprintf("at least %d bytes of WAL are lost, from %s to %s", l.Bytes, l.Has, l.Known)
 	if l.For >= 0 {
 		out += fmt.Sprintf(", written within %s", explain.Tenths(l.For))
@@ -82,8 +93,8 @@ func (d *evaluator) bestForcedCandidate(f Forced) (pgcluster.Report, bool) {
 
 // acceptDataLoss moves the floor (the lowest position to promote) to r's last complete record, and records the loss. Later WAL
 // on other nodes is diverged WAL from now on. Diverged WAL on r's own timeline is recognized by its position and rewound.
-// Timelines that r never had cannot be recognized, because r's promotion may reuse their numbers. Their epochs are
-// therefore dropped from State.Epochs, which causes the nodes that followed those epochs to be recloned.
+// The epochs that r never had are dropped from State.Epochs, which causes the nodes that followed those epochs to be recloned.
+// A node of an earlier release may even reuse the numbers of their timelines.
 func (d *decision) acceptDataLoss(r pgcluster.Report) {
 	known := d.lastKnownPosition()
 	if before := d.s.Op.Forced.Loss; before != nil {
@@ -98,13 +109,32 @@ func (d *decision) acceptDataLoss(r pgcluster.Report) {
 		loss.For = max(0, from.At-streamed)
 	}
 	forced := *d.s.Op.Forced
-	forced.Loss = &loss
+	forced.Loss, forced.Timeline = &loss, d.firstTimelineAfterLoss()
 	d.s.Op.Forced = &forced
 	d.s.Floor = endOfCompleteRecords(r)
 	noteDivergence(&d.s)
 	d.s.Epochs = slices.DeleteFunc(slices.Clone(d.s.Epochs), func(e Epoch) bool {
 		return e.Epoch > lastEpoch(r) || e.Timeline > r.Position.Timeline
 	})
+}
+
+// firstTimelineAfterLoss returns a timeline that the lost nodes cannot have used. Neither a backup repository nor a standby site could tell
+// two uses of a number apart.
+func (d *snapshot) firstTimelineAfterLoss() pgcluster.Timeline {
+	highest := d.highestOwnTimeline()
+	if d.s.Site == nil { // Otherwise the archived timeline can come from a promotion of the other site, which must stay ahead.
+		highest = max(highest, newestArchivedTimeline(d.s, d.v))
+	}
+	return highest + forcedTimelineGap + 1
+}
+
+// highestOwnTimeline returns the highest timeline in the lineage or in any node's last report.
+func (d *snapshot) highestOwnTimeline() pgcluster.Timeline {
+	highest := d.s.Lineage.Current()
+	for _, o := range d.v.Reports {
+		highest = max(highest, o.Report.Position.Timeline)
+	}
+	return highest
 }
 
 // lastKnownPosition returns the highest WAL position in the cluster's history that any node has reported, including

@@ -95,7 +95,7 @@ func TestForceFailover_abandonsWALOfOtherNodes(t *testing.T) {
 	if s.Op.Phase != failover.PhaseRecruit || s.Primary.Access != failover.AccessClosed {
 		t.Fatalf("operation %+v, access %s", s.Op, s.Primary.Access)
 	}
-	v.Reports["n2"] = failover.Observation{Report: standby("n2", atLSN(80), pledged(4), func(r *pgcluster.Report) { r.Followed = 2 }), At: v.Now}
+	v.Reports["n2"] = failover.Observation{Report: standby("n2", atLSN(80), pledged(1004), func(r *pgcluster.Report) { r.Followed = 2 }), At: v.Now}
 	s, _ = failover.Decide(s, withPhaseAge(v, 3*time.Second), policy)
 	want := failover.DataLoss{
 		Has: pgcluster.Position{Timeline: 1, LSN: 80}, Known: pgcluster.Position{Timeline: 2, LSN: 120},
@@ -111,20 +111,48 @@ func TestForceFailover_abandonsWALOfOtherNodes(t *testing.T) {
 		t.Errorf("floor %s, want %s", s.Floor, want.Has)
 	}
 
-	// The promotion of n2 creates a second timeline 2. A node on the first timeline 2 is recloned, although its epoch
+	// With an earlier release, the promotion of n2 creates a second timeline 2. A node on the first timeline 2 is recloned, although its epoch
 	// had opened.
 	s.Op.Phase = failover.PhaseBarrier
 	led := promotedPrimary(func(r *pgcluster.Report) {
-		r.Led, r.Pledged.Epoch, r.Barrier, r.Senders = 4, 4, 0, nil
+		r.Led, r.Pledged.Epoch, r.Barrier, r.Senders = 1004, 1004, 0, nil
 		r.Lineage = pgcluster.Lineage{{Parent: 1, At: 80, Child: 2}}
 	})
-	_, orders := failover.Decide(s, newView(led, standby("n1", pledged(4), onTimeline2(3))), policy)
+	_, orders := failover.Decide(s, newView(led, standby("n1", pledged(1004), onTimeline2(3))), policy)
 	recloned := false
 	for _, o := range orders {
 		recloned = recloned || o.Node == "n1" && o.Kind == pgcluster.OrderFollow && o.Reclone
 	}
 	if !recloned {
 		t.Errorf("orders %+v, want n1 cloned", orders)
+	}
+}
+
+// After xpd recover, the state lacks the epochs and timelines that the lost nodes started without the survivor.
+func TestForceFailover_skipsNumbersOfLostNodes(t *testing.T) {
+	t.Parallel()
+	isCurrentRelease := func(r *pgcluster.Report) { r.HoldsSubscriptions = true }
+	s, err := failover.ForceFailover(failoverState(failover.PhaseRecruit), newView(standby("n2", pledged(2))), policy, "", "n1 and n3 are burnt")
+	if err != nil {
+		t.Fatal(err)
+	}
+	const lostEpoch, lostTimeline = 50, 10
+	for name, c := range map[string]struct {
+		change reportChange
+		least  pgcluster.Timeline
+	}{
+		"without backups": {func(*pgcluster.Report) {}, lostTimeline + 1},
+		"with an archived timeline": {func(r *pgcluster.Report) {
+			r.Backups = &pgcluster.BackupReport{System: s.SystemID, Repositories: [2]pgcluster.RepositoryReport{{Timeline: 70}}}
+		}, 71},
+	} {
+		_, orders := failover.Decide(s, withPhaseAge(newView(standby("n2", pledged(s.Op.Epoch), isCurrentRelease, c.change)), 3*time.Second), policy)
+		if len(orders) != 1 || orders[0].Stamp.Epoch <= lostEpoch || orders[0].Site.MinTimeline < c.least {
+			t.Errorf("%s: the orders are %+v, want a promotion after epoch %d, to timeline %d or later", name, orders, lostEpoch, c.least)
+		}
+	}
+	if _, orders := failover.Decide(s, withPhaseAge(newView(standby("n2", pledged(s.Op.Epoch))), 3*time.Second), policy); orders[0].Site.MinTimeline != 0 {
+		t.Errorf("a node of an earlier release gets the order %+v, which it may reject", orders[0])
 	}
 }
 
@@ -148,6 +176,19 @@ func TestStep_forcedOpensAlone(t *testing.T) {
 	e := s.History[len(s.History)-1]
 	if e.Lost == nil || *e.Lost != loss || !strings.Contains(e.Reason, "at least 30 bytes of WAL are lost, from 1:0/64 to 1:0/82") {
 		t.Errorf("event %+v, want it to describe the lost data", e)
+	}
+}
+
+// A forced failover has left the primary without a standby. In mode protect, only that primary may start without one.
+func TestStep_restartsAloneAfterForcedFailover(t *testing.T) {
+	t.Parallel()
+	for primary, want := range map[pgcluster.NodeID]int{"n2": 0, "n1": 1} {
+		s := failoverState(failover.PhaseBarrier, withCandidate("n2", "n1", "n3"))
+		s.Primary.Node, s.Sync.Durable = primary, pgcluster.SyncSet{}
+		v := newView(promotedPrimary(func(r *pgcluster.Report) { r.Senders, r.SyncNames, r.Barrier = nil, "ANY 1 (n1, n3)", 0 }))
+		if s, _ = failover.Decide(s, withPhaseAge(v, 2*time.Second), policy); s.Op.Sync.K != want {
+			t.Errorf("after the primary %s, n2 starts with %s, want k = %d", primary, s.Op.Sync, want)
+		}
 	}
 }
 

@@ -267,6 +267,7 @@ func (d *planner) planForced(s State, v View, to pgcluster.NodeID) *PlanForced {
 		return out
 	}
 	later, unknownPosition := d.v.withStartedStandbys(d.expectedRecruits())
+	later = later.withPledges(slices.Collect(maps.Keys(d.pledgedReports())), next.Op.Epoch) // A forced failover has a later epoch.
 	later.PhaseSince, next.Op.Replay = d.v.Now-max(d.p.Lease, d.p.RecruitWait), nil
 	if next, _ = Decide(next, later, d.p); next.Op.To == "" {
 		if out.Refused == "" {

@@ -123,6 +123,7 @@ func TestReplay_inAFailover(t *testing.T) {
 		f := &siteFixture{s: failoverState(failover.PhaseRecruit), v: withPhaseAge(newView(standby("n2", pledged(2), hasArchive)), time.Minute)}
 		f.v.Wall = examinedAt
 		f.s, _ = failover.ForceFailover(f.s, f.v, policy, "", "")
+		f.change("n2", pledged(f.s.Op.Epoch))
 		f.expectOrders(t, "a forced failover", "n2 replay")
 		f.change("n2", recruitStatus(true, false))
 		return f
@@ -133,7 +134,7 @@ func TestReplay_inAFailover(t *testing.T) {
 		t.Errorf("loss = %s, want one that begins after the replayed WAL", f.s.Op.Forced.Loss)
 	}
 	f = forced()
-	f.v.Reports["n3"] = failover.Observation{Report: standby("n3", pledged(2), hasArchive, recruitStatus(false, true), atLSN(200)), At: now}
+	f.v.Reports["n3"] = failover.Observation{Report: standby("n3", pledged(f.s.Op.Epoch), hasArchive, recruitStatus(false, true), atLSN(200)), At: now}
 	f.expectOrders(t, "after the quorum has returned", "n2 recruit, n3 lead")
 }
 

@@ -32,11 +32,16 @@ func ForceFailover(s State, v View, p Policy, to pgcluster.NodeID, reason string
 	if d.s.Op == nil {
 		d.s.Primary.Access = AccessClosed
 		d.beginOperation(Operation{Kind: KindFailover, From: s.Primary.Node, Reason: reason, Evidence: d.collectEvidence()}, PhaseRecruit)
+		d.s.Op.Steps = nil // The recruiting begins below, in a later epoch.
 	}
 	d.s.Op.InPlace = false
 	forced := Forced{To: to, Reason: reason}
 	if before := d.s.Op.Forced; before != nil {
-		forced.Loss = before.Loss // The earlier forced choice has permanently lowered State.Floor, so its loss remains.
+		// The earlier forced choice has permanently lowered State.Floor, so its loss remains.
+		forced.Loss, forced.Timeline = before.Loss, before.Timeline
+	} else {
+		d.s.Op.Epoch += forcedEpochGap
+		d.s.Op.enterPhase(PhaseRecruit, v)
 	}
 	d.s.Op.Forced, d.s.Op.Replay = &forced, cmp.Or(d.s.Op.Replay, &Replay{Limit: p.MaxReplay})
 	d.record(Event{

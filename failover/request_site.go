@@ -135,10 +135,7 @@ func PromoteSite(s State, v View, p Policy, reason string) (State, error) {
 // lineage lacks the timeline of a forced promotion that this site has not followed, but LossBefore has that timeline.
 func (d *snapshot) firstUnusedTimeline() pgcluster.Timeline {
 	_, reserved := d.latestPeerTerm()
-	highest := max(d.s.Lineage.Current(), d.s.Site.LossBefore, reserved, newestArchivedTimeline(d.s, d.v))
-	for _, o := range d.v.Reports {
-		highest = max(highest, o.Report.Position.Timeline)
-	}
+	highest := max(d.highestOwnTimeline(), d.s.Site.LossBefore, reserved, newestArchivedTimeline(d.s, d.v))
 	const step = timelineGap + 1
 	if d.s.IsStandbySite() && d.s.Site.Source.Node == "" { // The other site's takeover may have taken one step unnoticed.
 		return highest + 2*step

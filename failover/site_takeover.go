@@ -159,17 +159,14 @@ func (d *snapshot) needsDemotion(r pgcluster.Report) bool {
 
 // completeSiteOrder adds the fields that o needs in a cluster with two sites.
 func (d *snapshot) completeSiteOrder(o pgcluster.Order) pgcluster.Order {
-	switch site, op := d.s.Site, d.s.Op; {
+	switch site := d.s.Site; {
 	case site == nil:
 	case o.Kind == pgcluster.OrderFollow:
 		o.Site.Source, o.Site.SourceEpoch = site.Source.Node, site.Source.Epoch
 	case o.Kind == pgcluster.OrderRecruit:
 		o.Site.Demote = d.needsDemotion(d.v.Reports[o.Node].Report)
-	case o.Kind == pgcluster.OrderLead && op != nil && op.Forced != nil:
-		// The candidate may not know the current timeline, and the standby site could not tell two uses of a number apart.
-		o.Site.MinTimeline = d.s.Lineage.Current() + 1
 	case o.Kind == pgcluster.OrderLead:
-		o.Site.MinTimeline = site.MinTimeline
+		o.Site.MinTimeline = max(o.Site.MinTimeline, site.MinTimeline)
 	}
 	return o
 }

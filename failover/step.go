@@ -393,12 +393,11 @@ func (d *draft) setSync(sync pgcluster.SyncSet) {
 }
 
 // syncFromSenders returns a replacement for the operation's sync rule if too few of its members stream, and reports whether the
-// rule changes. The replacement consists of the standbys that stream from the new primary, whose report is r. In ModeAvailable
-// or a forced failover, it lowers k to the number of those standbys after Policy.StandbyLost. It also updates Operation.Alone,
+// rule changes. The replacement consists of the standbys that stream from the new primary, whose report is r. If
+// mayOpenWithFewer allows that, it lowers k to the number of those standbys after Policy.StandbyLost. It also updates Operation.Alone,
 // which is true if the primary may start without a standby.
 func (d *decision) syncFromSenders(r pgcluster.Report) (pgcluster.SyncSet, bool) {
-	op := d.s.Op
-	fewer := d.s.minK() == 0 || op.Forced != nil // True if the primary may start with fewer than k standbys.
+	op, fewer := d.s.Op, d.s.mayOpenWithFewer()
 	op.Alone = op.Alone && fewer
 	if op.Alone || (op.Sync.K > 0 && countStreaming(r, op.Sync) >= op.Sync.K) {
 		return pgcluster.SyncSet{}, false
@@ -417,6 +416,13 @@ func (d *decision) syncFromSenders(r pgcluster.Report) (pgcluster.SyncSet, bool)
 		return pgcluster.SyncSet{}, false
 	}
 	return next, !next.Equal(op.Sync) || op.Alone
+}
+
+// mayOpenWithFewer reports whether the running operation may open its primary with fewer than k standbys. A primary that has accepted
+// writes without a standby, as after a forced failover, also does so after a restart.
+func (s State) mayOpenWithFewer() bool {
+	wasAlone := len(s.Epochs) > 0 && s.Sync.Durable.K == 0 && s.Op.To == s.Primary.Node
+	return s.minK() == 0 || s.Op.Forced != nil || wasAlone
 }
 
 // openPrimary ends the operation: it records the new primary, whose report is r, and orders it to accept clients.
@@ -454,6 +460,9 @@ func (d *draft) orderLead(id pgcluster.NodeID, sync pgcluster.SyncSet, barrier, 
 			return // Only a report shows whether the node's release accepts the field.
 		}
 		o.Lossy = last.Report.HoldsSubscriptions
+		if forced := d.s.Op.Forced; forced != nil && (o.Lossy || d.s.Site != nil) { // Releases before 0.5 reject this field too.
+			o.Site.MinTimeline = forced.Timeline
+		}
 	}
 	d.order(o)
 }

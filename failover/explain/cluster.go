@@ -145,10 +145,18 @@ func (ck *checker) startRemedy(ids []pgcluster.NodeID, separator string) string 
 		return List(ids) + " is in maintenance: ask the operator who works on the node to start xpd again"
 	}
 	remedy := strings.Join(names, separator) + ": run systemctl start xpd, or fix the host or its network"
+	if slices.ContainsFunc(ids, ck.mayBeInOldGroup) {
+		remedy += "; if xpd recover has left the node out, first delete its directory raft, or the node could accept writes in its old Raft group"
+	}
 	if len(inMaintenance) > 0 {
 		remedy += ";" + separator + "ask the operator to end the maintenance of " + List(inMaintenance)
 	}
 	return remedy
+}
+
+// mayBeInOldGroup reports whether node id lacks its vote, as it does after xpd recover has formed a Raft group without the node.
+func (ck *checker) mayBeInOldGroup(id pgcluster.NodeID) bool {
+	return slices.Contains(ck.Group.Joining, id) || ck.SingleNode != nil && ck.WasForced
 }
 
 // checkRaftGroup reports problems with the Raft majority and the leader.

@@ -66,7 +66,7 @@ func (ck *checker) checkNode(n Node) {
 	switch {
 	case n.inMaintenance():
 	case !n.Seen():
-		problem := "the node has never been reachable"
+		problem := "the node has been unreachable since the reporting xpd started"
 		if n.Age >= 0 {
 			problem = "the node has been unreachable for " + Lasted(n.Age)
 		}

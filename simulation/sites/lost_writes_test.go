@@ -192,7 +192,8 @@ SELECT gen_random_uuid(), (SELECT key FROM unit WHERE id = '0'), 'bulk', now(), 
 	b.expectQuery(primary, "SELECT count(*) FROM recovery", "3") // The ordinary failover has recovered nothing.
 }
 
-// The primary and its synchronous standby are lost. The standby returns first, and its unreadable data blocks its rejoin until it is repaired.
+// The primary and its synchronous standby are lost, after a switchover that the survivor has missed. The standby returns first, and its
+// unreadable data blocks its rejoin until it is repaired.
 func TestLostWrites_ofForcedFailover(t *testing.T) { //nolint:paralleltest // see above
 	faulttest.Slow(t)
 	b := bed{t: t, Cluster: clustertest.Start(t, localcluster.Options{Nodes: 3}, "")}
@@ -201,8 +202,13 @@ func TestLostWrites_ofForcedFailover(t *testing.T) { //nolint:paralleltest // se
 	l := b.startButton(primary)
 	b.awaitQuery(standbys, "SELECT count(*) FROM run", "1")
 	testkit.NoError(t, b.KillNode(ctx, standbys[0]))
-	b.visitAll(l, primary, 0, 30)
+	b.visitAll(l, primary, 0, 15)
+	b.await("the switchover succeeds", func() bool { return !strings.Contains(b.tryPgctl(east, "switchover --yes --to "+string(standbys[1])), "FAILED:") })
+	primary, standbys[1] = standbys[1], primary
+	b.visitAll(l, primary, 15, 30)
 	b.query(primary, "CHECKPOINT")
+	const timelineSQL = "SELECT left(pg_walfile_name(pg_current_wal_lsn()), 8)"
+	lostTimeline := b.query(primary, timelineSQL)
 	b.query(standbys[1], "CHECKPOINT")
 	testkit.NoError(t, b.KillNode(ctx, standbys[1]))
 	testkit.NoError(t, b.KillNode(ctx, primary))
@@ -210,6 +216,9 @@ func TestLostWrites_ofForcedFailover(t *testing.T) { //nolint:paralleltest // se
 	testkit.NoError(t, b.Recover(ctx, survivor.ID, survivor))
 	testkit.NoError(t, b.StartNode(survivor.ID))
 	b.forceFailover(survivor.ID)
+	b.expectQuery(survivor.ID, "SELECT ("+timelineSQL+") > '"+lostTimeline+"'", "t")
+	b.awaitOutput(east, "doctor", "first delete its directory raft")
+	b.pgctl(east, "restart --yes "+string(survivor.ID))
 
 	blocker := filepath.Join(b.Dir(), string(standbys[1]), "lost-writes")
 	testkit.NoError(t, os.WriteFile(blocker, nil, 0o600))
@@ -247,6 +256,9 @@ func TestLostWrites_ofSingleNode(t *testing.T) { //nolint:paralleltest // see ab
 	b.awaitHealthy()
 	testkit.NoError(t, b.KillNode(ctx, second))
 	b.visitAll(l, "n1", 0, 20)
+	for range 3 { // The second node knows nothing of these epochs.
+		b.pgctl(east, "restart --yes n1")
+	}
 	testkit.Must(testkit.Must(b.NodeClient("n1"))(t).MoveExperiment(ctx, "button", client.Pause, 0))(t)
 	testkit.NoError(t, b.KillNode(ctx, "n1"))
 	testkit.NoError(t, b.Recover(ctx, second, b.Members()[1]))
