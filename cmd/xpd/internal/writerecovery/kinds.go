@@ -119,15 +119,19 @@ const (
 	// joinStoredEventSQL decodes the lost event e, and finds the stored event s with the same ID.
 	joinStoredEventSQL = `
 CROSS JOIN LATERAL jsonb_populate_record(NULL::event, l.data) e
-LEFT JOIN LATERAL (SELECT id, type, sender, created_at FROM event WHERE id = e.id LIMIT 1) s ON true`
+LEFT JOIN LATERAL (SELECT id, type, sender, created_at, received_at FROM event WHERE id = e.id LIMIT 1) s ON true`
 
 	isVersionSQL = `(num_nonnulls(e.valid_from, e.valid_until) > 0 OR e.type = '` + ordertable.MovedType + `')`
 
-	// A stored event changes only if the lost event was voided, or takes precedence by the rules of the events API.
+	// wasSentAgainSQL is true if the stored event has no creation stamp, and so is dated by a later arrival than the lost event.
+	wasSentAgainSQL = `s.sender = e.sender AND s.created_at IS NULL AND s.received_at > e.received_at`
+
+	// A stored event changes only if the lost event was voided, was sent again, or takes precedence by the rules of the events API.
 	classifyEventSQL = `CASE
 	WHEN e.type = '(' || s.type || ')' THEN '` + pending + `'
 	WHEN s.id IS NOT NULL AND (
-		(s.sender > e.sender OR s.sender = e.sender AND s.created_at > e.created_at) IS NOT TRUE OR e.is_from_sql OR ` + isVersionSQL + ` OR ` + isErasedSQL + `
+		(s.sender > e.sender OR s.sender = e.sender AND s.created_at > e.created_at OR ` + wasSentAgainSQL + `) IS NOT TRUE
+		OR e.is_from_sql OR ` + isVersionSQL + ` OR ` + isErasedSQL + `
 	)` + thenPresent + whenErasedSQL + `
 	WHEN e.is_from_sql THEN '` + wire.FromSQL + `'
 	WHEN ` + isVersionSQL + ` THEN '` + wire.Order + `'

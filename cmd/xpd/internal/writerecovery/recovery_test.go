@@ -64,6 +64,22 @@ func TestRecovery_keepsEveryFieldOfEvents(t *testing.T) {
 	current.expect(`SELECT count(*) FROM lost_write`, "0")
 }
 
+// The repeated purchase must not count as sent after its correction.
+func TestRecovery_datesRepeatedEventsByTheirFirstArrival(t *testing.T) {
+	t.Parallel()
+	lost, current, h := startExperiment(t).fork()
+	first, other := purchase("buyer", "A", 0, 1000), purchase("buyer", "B", 2, 700)
+	lost.record(first, other)
+	lost.record(purchase("buyer", "A", 1, 400))
+	other.OccurredAt = time.Now() // The request had no time.
+	current.record(first, other)
+	current.expectRecovery(lost, h, "event recovered 3")
+	const allSQL = `SELECT string_agg(concat_ws(' ', items_total, occurred_at, received_at), ', ' ORDER BY id) FROM event`
+	current.expect(allSQL, lost.query(allSQL))
+	h.ID = "standby"
+	current.expectRecovery(lost, h, "event present 3")
+}
+
 // A plain difference of the two databases would revive the removed event.
 func TestRecovery_revivesNoRemovedEvent(t *testing.T) {
 	t.Parallel()

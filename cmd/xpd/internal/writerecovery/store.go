@@ -124,8 +124,24 @@ const voidEventsSQL = `
 WITH voided AS MATERIALIZED (SELECT (data ->> 'id')::uuid AS id, data ->> 'type' AS type FROM lost_write l WHERE ` + isPendingSQL + ` AND data ->> 'type' LIKE '(%')
 UPDATE event e SET type = v.type FROM voided v WHERE e.id = ANY (ARRAY(SELECT id FROM voided)) AND e.id = v.id AND v.type = '(' || e.type || ')'`
 
+// restoreArrivalsSQL gives the events that were sent again the time of their first arrival. A repeated purchase would otherwise count as
+// sent after its corrections. An event without a time of its own has got the time of the second arrival, which is replaced too.
+func restoreArrivalsSQL() string {
+	return `
+WITH lost AS MATERIALIZED (
+	SELECT l.unit_key AS lost_key, e.* FROM lost_write l, jsonb_populate_record(NULL::event, l.data) e WHERE ` + isPendingSQL + `
+)
+UPDATE event s SET received_at = e.received_at, occurred_at = CASE WHEN s.occurred_at > e.received_at THEN e.occurred_at ELSE s.occurred_at END
+FROM lost e
+WHERE s.id = ANY (ARRAY(SELECT id FROM lost)) AND s.id = e.id AND s.unit_key = e.lost_key AND ` + wasSentAgainSQL + `
+	AND (s.type, ` + eventfields.ListSQL(eventfields.Plain(), "s.") + `) IS NOT DISTINCT FROM (e.type, ` + eventfields.ListSQL(eventfields.Plain(), "e.") + `)`
+}
+
 func (b batch) storeEvents(ctx context.Context) error {
 	err := b.write(ctx, func(ctx context.Context, tx pgx.Tx) error {
+		if _, err := tx.Exec(ctx, restoreArrivalsSQL(), b.args()...); err != nil {
+			return err
+		}
 		_, err := tx.Exec(ctx, voidEventsSQL, b.args()...)
 		return err
 	})
