@@ -134,9 +134,9 @@ func (p *PastExperiment) forecastTraffic(q *content.PowerQuery) ([]int64, error)
 	if len(p.HourlyNewUnits) == 0 {
 		return nil, analysis.Invalid("experiment", "has no exposed units, so its traffic is unknown: report exposures, choose another experiment, or set units_per_day")
 	}
-	pastShare := cmp.Or(p.share, 1) // a run without traffic slots has only imported units
-	q.Traffic = cmp.Or(q.Traffic, pastShare)
-	return delay(forecast(p.measureTraffic().cumulative, q.Traffic/pastShare)), nil
+	t := p.measureTraffic()
+	q.Traffic = cmp.Or(q.Traffic, p.share, 1)
+	return delay(forecast(t.cumulative, q.Traffic/t.share)), nil
 }
 
 // windowDays returns how many days after its exposure a unit is first analyzed. It is 0 unless the metric has a window.

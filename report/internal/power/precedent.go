@@ -22,14 +22,15 @@ type Newcomers struct {
 type PastExperiment struct {
 	experiment.Experiment
 
-	share          float64         // the largest share of its layer that the run had
-	until          time.Time       // when the run stopped enrolling units, or the current time if it still enrolls
-	pauses         []pause         // in chronological order
-	HourlyNewUnits []Newcomers     // the newly exposed units of each hour, in chronological order
-	Horizon        time.Time       // the end of the run's events
-	exposed        int64           // number of exposed units
-	metric         *content.Metric // the requested metric
-	cupedMetric    *content.Metric // the first metric that uses CUPED, if the requested metric does not
+	share          float64              // the largest share of its layer that the run had
+	versions       []experiment.Version // of the run, in chronological order
+	until          time.Time            // when the run stopped enrolling units, or the current time if it still enrolls
+	pauses         []pause              // in chronological order
+	HourlyNewUnits []Newcomers          // the newly exposed units of each hour, in chronological order
+	Horizon        time.Time            // the end of the run's events
+	exposed        int64                // number of exposed units
+	metric         *content.Metric      // the requested metric
+	cupedMetric    *content.Metric      // the first metric that uses CUPED, if the requested metric does not
 
 	days  []analysis.MetricSoFar // the requested metric at the end of each day; nil unless MeasureDays has read it
 	stops []stop                 // in chronological order; see MeasureStops
@@ -75,12 +76,12 @@ func (p *PastExperiment) RecordEnrollment(versions []experiment.Version, now tim
 	if stopped := p.Run.StoppedAt; !stopped.IsZero() {
 		end = stopped
 	}
-	p.until, p.pauses = now, nil
+	p.until, p.pauses, p.versions = now, nil, nil
 	for _, v := range versions {
 		if v.Run == nil || v.Run.ID != p.Run.ID {
 			continue
 		}
-		p.share = max(p.share, slotShare(v.Definition, end))
+		p.share, p.versions = max(p.share, slotShare(v.Definition, end)), append(p.versions, v)
 		if v.State == experiment.StateRunning && !v.SwitchedOff {
 			if p.until.Before(v.UpdatedAt) {
 				p.pauses = append(p.pauses, pause{p.until, v.UpdatedAt})
@@ -93,24 +94,6 @@ func (p *PastExperiment) RecordEnrollment(versions []experiment.Version, now tim
 	if p.End != nil && p.End.Before(p.until) {
 		p.until = *p.End
 	}
-}
-
-// slotShare returns the share of its layer that a definition enrolls at the given time.
-func slotShare(d experiment.Definition, at time.Time) float64 {
-	slots := 0
-	for _, s := range d.Slots {
-		slots += s.To - s.From
-	}
-	rolledOut := slots
-	if len(d.Ramp) > 0 {
-		rolledOut = 0
-	}
-	for _, step := range d.Ramp {
-		if !at.Before(step.At) {
-			rolledOut = step.Slots
-		}
-	}
-	return float64(min(rolledOut, slots)) / experiment.SlotCount
 }
 
 // MeasureMetric measures the distribution of m in the past run. metrics lists the metrics that s provides, and must include m. If m does not

@@ -26,6 +26,9 @@ type traffic struct {
 	observed   time.Duration // the time of enrollment on which cumulative is based
 	excluded   time.Duration // the pauses, and the idle time before and after the enrollment
 	unbroken   int           // the number of days that are also the first calendar days since the launch
+
+	share      float64 // of the layer, with which the run had this traffic
+	isOnePhase bool    // The run also had other shares.
 }
 
 // pause is a period in which a run could not enroll units, and after which it resumed.
@@ -40,8 +43,8 @@ type arrival struct {
 // arrivals is in chronological order, and is not empty.
 type arrivals []arrival
 
-// measureTraffic returns the traffic of the past run, which must have units. Only the time in which the run enrolled counts.
-func (p *PastExperiment) measureTraffic() traffic {
+// measureEnrollment is measureTraffic without regard to the run's share of its layer. Only the time in which the run enrolled counts.
+func (p *PastExperiment) measureEnrollment() traffic {
 	var all arrivals
 	for i, hour := range p.HourlyNewUnits {
 		if i == 0 || hour.Hour.Before(p.until) {
@@ -170,6 +173,9 @@ func (t traffic) describe(key string) (notes []string) {
 	if empty := len(t.cumulative) - len(slices.Compact(slices.Clone(t.cumulative))); empty > 0 && t.observed >= 2*day {
 		notes = append(notes, fmt.Sprintf("%s had no new units on %d of its %d days, and the plan expects the same pattern. For steady traffic, set units_per_day.",
 			key, empty, len(t.cumulative)))
+	}
+	if t.isOnePhase {
+		notes = append(notes, fmt.Sprintf("%s changed its share of the layer, so the traffic is scaled from its time at %s.", key, words.Percent(t.share)))
 	}
 	if t.excluded >= minIdleTime {
 		notes = append(notes, fmt.Sprintf("The traffic excludes %s in which %s was paused or had almost no new units.", words.CoarseDuration(t.excluded), key))

@@ -88,6 +88,41 @@ func TestAnalyze_measuresTrafficWhileTheRunEnrolled(t *testing.T) {
 	}
 }
 
+// The layer has 100 new units an hour throughout.
+func TestAnalyze_scalesTrafficByItsShare(t *testing.T) {
+	t.Parallel()
+	const week = 7 * 24
+	for name, tt := range map[string]struct {
+		hours, changeAt, before, after int
+	}{
+		"a week at each share": {2 * week, week, 1000, 10000},
+		"a recent step":        {2 * week, 2*week - 1, 1000, 10000},
+		"a step at this time":  {2 * week, 2 * week, 1000, 10000},
+		"a lowered share":      {3 * week, week, 5000, 500},
+		"a long low share":     {4 * week, 48, 5000, 2000},
+	} {
+		for _, isRamp := range []bool{true, false} {
+			p := newPastRun(tt.hours, func(h int) int64 { return countIf(h < tt.changeAt, int64(tt.before-tt.after)/100) + int64(tt.after)/100 })
+			first, second := p.Experiment, p.Experiment
+			first.Slots, second.Slots, second.UpdatedAt = []experiment.SlotRange{{To: tt.before}}, []experiment.SlotRange{{To: tt.after}}, atHour(tt.changeAt)
+			versions := []experiment.Version{{Experiment: first}, {Experiment: second}}
+			if isRamp {
+				first.Slots = []experiment.SlotRange{{To: experiment.SlotCount}}
+				first.Ramp = []experiment.RampStep{{At: atHour(0), Slots: tt.before}, {At: atHour(tt.changeAt), Slots: tt.after}}
+				versions = []experiment.Version{{Experiment: first}}
+			}
+			p.RecordEnrollment(versions, atHour(tt.hours))
+			got, err := p.Analyze(content.PowerQuery{Experiment: "button", Days: 7, Rate: new(0.1), Traffic: 1})
+			if err != nil {
+				t.Fatal(err)
+			}
+			if first, fourth := got.After[0].Units, got.After[2].Units; first != 100*week || fourth != 400*week {
+				t.Errorf("%s (ramp: %t): %d and %d units after 1 and 4 weeks, want %d and %d", name, isRamp, first, fourth, 100*week, 400*week)
+			}
+		}
+	}
+}
+
 // newCountMetric returns a count with the given mean. It has an adjustment if reduction is above 0.
 func newCountMetric(mean, reduction float64) content.Metric {
 	control := content.Result{Units: 500, Value: figure.Of(mean), Variance: figure.Of(mean)}
