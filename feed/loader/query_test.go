@@ -122,6 +122,20 @@ func TestQuery_overlapCatchesLateCommits(t *testing.T) {
 	b.expectQuery(`SELECT count(*) FROM feed_seen_row WHERE NOT is_reload`, "1")
 }
 
+func TestQuery_readsEachOfIdenticalRows(t *testing.T) {
+	t.Parallel()
+	b := newShop(t)
+	b.startRunner()
+	b.changeShop(`INSERT INTO orders (id, total) VALUES (1, 100), (1, -20), (1, -20)`)
+	b.applyQuery("SELECT * FROM orders", "cursor: updated", toPurchases)
+	if run := b.expectRun(3).LastRun; run.Rows != 2 || run.Present != 1 {
+		t.Errorf("got the run %+v, want two new rows and a duplicate", run)
+	}
+	b.expectRun(0)
+	b.changeShop(`INSERT INTO orders (id, total) VALUES (1, -20)`)
+	b.expectRun(1)
+}
+
 func TestQuery_warnsOfACursorThatFollowsTheClock(t *testing.T) {
 	t.Parallel()
 	b := newShop(t)

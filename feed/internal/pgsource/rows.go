@@ -28,7 +28,7 @@ const (
 const moneyOID = 790
 
 // Key identifies one version of a row. Keys are stored, and their bytes sort like their cursor values. A key consists of the
-// cursor value with its sign bit inverted, and a hash of all columns.
+// cursor value with its sign bit inverted, and a hash of all columns. The repetitions of an identical row get the following keys.
 type Key [24]byte
 
 // Cursor returns the cursor value of the row.
@@ -36,6 +36,16 @@ func (k Key) Cursor() int64 { return decodeValue(k[:]) ^ Lowest }
 
 func newKey(cursor int64, hash []byte) (k Key) {
 	copy(k[copy(k[:], encodeValue(cursor^Lowest)):], hash)
+	return k
+}
+
+// next returns the key that follows k.
+func (k Key) next() Key {
+	for i := len(k) - 1; i >= 0; i-- {
+		if k[i]++; k[i] != 0 {
+			break
+		}
+	}
 	return k
 }
 
@@ -124,13 +134,15 @@ func (p *page) addRow(cursor int64, text []byte) error {
 // forEachBatch divides the page into batches of up to size rows. after is the start of the first batch's key range.
 func (p *page) forEachBatch(after Key, size int, do func(Batch) error) error {
 	batch, batchBytes := Batch{After: after}, 0
+	var previous Key // before any change by next
 	in, err := p.rows.Read()
 	for ; err == nil && in.Record() != nil; err = in.Advance() {
 		record := in.Record()
 		row := Row{Key(record), string(record[len(Key{}):])}
-		if row.Key == batch.Through {
-			continue // Identical rows count once.
+		if row.Key == previous {
+			row.Key = batch.Through.next()
 		}
+		previous = Key(record)
 		if len(batch.Rows) >= size || batchBytes > maxBatchBytes {
 			if err := do(batch); err != nil {
 				return err
