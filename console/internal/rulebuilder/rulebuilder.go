@@ -147,6 +147,7 @@ func (c Condition) formatOperand(o operand, valueType experiment.AttributeType) 
 	if c.Value == "" || len(values) == 0 {
 		return "", invalid("value", "enter a value, or clear the attribute")
 	}
+	isKnownNumber := valueType == experiment.AttributeNumber // Otherwise 2.10 may be a version.
 	if valueType == "" {
 		valueType = inferType(values)
 	}
@@ -157,6 +158,9 @@ func (c Condition) formatOperand(o operand, valueType experiment.AttributeType) 
 		}
 		if values[i], err = formatLiteral(value, valueType); err != nil {
 			return "", invalid("value", "%s", err)
+		}
+		if isKnownNumber && strings.Contains(values[i], ".") { // A filter refuses trailing zeros.
+			values[i] = strings.TrimSuffix(strings.TrimRight(values[i], "0"), ".")
 		}
 	}
 	return strings.Join(values, ", "), nil

@@ -39,6 +39,7 @@ func TestBuild(t *testing.T) {
 		{"id", "equals", "12345678901234567890", "", `id == "12345678901234567890"`, "12345678901234567890", "1"},
 		{"city", "equals", `"Washington, DC"`, "", `city == "Washington, DC"`, "Washington, DC", "DC"},
 		{"age", "equals", "18", "", `age == 18`, 18.0, int64(19)},
+		{"price", "equals", "19.90", experiment.AttributeNumber, `price == 19.9`, 19.9, 19.0},
 		{"vip", "equals", "True", "", `vip == true`, true, false},
 		{"vip", "true", "", experiment.AttributeBoolean, `vip == true`, true, false},
 		{"vip", "false", "", "", `vip == false`, false, true},
