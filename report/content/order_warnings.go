@@ -16,8 +16,8 @@ type LateHistory struct {
 	Baselines  []string `json:"baselines,omitempty"`  // The keys of the metrics whose baseline_days include the orders, and may be biased.
 }
 
-// warnings returns nothing if h is nil.
-func (h *LateHistory) warnings() (out []string) {
+// warnings returns nothing if h is nil. isUnbalanced says that the pre-experiment balance check has failed.
+func (h *LateHistory) warnings(isUnbalanced bool) (out []string) {
 	if h == nil {
 		return nil
 	}
@@ -28,7 +28,11 @@ func (h *LateHistory) warnings() (out []string) {
 	}
 	if len(h.Unadjusted) > 0 {
 		out = append(out, "Variance reduction is off for "+strings.Join(h.Unadjusted, ", ")+": "+cause+
-			". The unadjusted results are valid. To get the adjustment, import the earlier versions of these orders, or load the orders before a run starts.")
+			". These orders do not affect the unadjusted results, but can distort a breakdown into new and returning units. "+
+			"To get the adjustment, import the earlier versions of these orders, or load the orders before a run starts.")
+	}
+	if isUnbalanced {
+		out = append(out, "The balance check may have failed only because a treatment has changed older orders. To find out, import the earlier versions of all orders.")
 	}
 	return out
 }

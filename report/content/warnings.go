@@ -111,7 +111,7 @@ func (r Report) UncountedEventWarnings() (warnings []string) {
 		warnings = append(warnings, "The adjustment for behavior before exposure lacks some events, so the effects can differ from the run's final result: "+
 			r.MissingHistory.Describe()+".")
 	}
-	warnings = append(warnings, r.LateHistory.warnings()...)
+	warnings = append(warnings, r.LateHistory.warnings(r.Checks.hasPreExposureBias())...)
 	for _, c := range r.IgnoredCorrections {
 		warnings = append(warnings, c.warning())
 	}
