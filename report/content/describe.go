@@ -51,6 +51,9 @@ func eventFilterText(d experiment.Metric) string {
 
 // otherFiltersText returns the clauses that describe the filters of a ratio's denominator and of a funnel's steps.
 func otherFiltersText(d experiment.Metric) (text string) {
+	if isFiltered := d.Filter != "" || d.Where != nil; isFiltered && d.Per != "" && d.Per != d.Event && d.PerFilter == "" {
+		text = ", without any " + d.Per + " whose properties contradict that filter"
+	}
 	d.Filter = ""
 	for _, f := range d.Filters() {
 		if rule := strings.Join(strings.Fields(f.Rule), " "); rule == "true" {
