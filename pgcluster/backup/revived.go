@@ -19,12 +19,12 @@ import (
 type outlet struct {
 	IsSink   bool
 	Name     string // the arguments of the command that deletes the outlet
-	Identity string // differs for a sink that was created again with another definition
+	Identity string // differs for a sink that has got another definition, or was paused or resumed
 }
 
 const outletsSQL = `
 SELECT false, e.key || ' ' || k.id, k.id FROM public.result_link k JOIN public.experiment e ON e.id = k.experiment_id WHERE k.expires_at > now()
-UNION ALL SELECT true, name, md5(definition::text) FROM public.sink ORDER BY 1, 2`
+UNION ALL SELECT true, name, md5(concat(definition, state -> 'paused')) FROM public.sink ORDER BY 1, 2`
 
 const (
 	outletsTimeout     = 10 * time.Second
@@ -41,7 +41,7 @@ func listOutlets(ctx context.Context, conn *pgx.Conn) ([]outlet, error) {
 	return outlets, err
 }
 
-// revivedOutletsWarning names the share links and sinks that the restored copy has and the primary lacks, or returns "".
+// revivedOutletsWarning names the share links and sinks in which the restored copy differs from the primary, or returns "".
 func (r *Runner) revivedOutletsWarning(ctx context.Context, restored server, primary pgcluster.NodeID) string {
 	ctx, cancel := context.WithTimeout(ctx, outletsTimeout)
 	defer cancel()
@@ -51,7 +51,7 @@ func (r *Runner) revivedOutletsWarning(ctx context.Context, restored server, pri
 		defer conn.Close(ctx)
 		then, err = listOutlets(ctx, conn)
 	}
-	if err == nil && len(then) > 0 {
+	if err == nil {
 		err = r.withNode(ctx, primary, func(conn *pgx.Conn) (err error) {
 			now, err = listOutlets(ctx, conn)
 			return err
@@ -60,19 +60,36 @@ func (r *Runner) revivedOutletsWarning(ctx context.Context, restored server, pri
 	if err != nil {
 		return "the restore may have brought back revoked share links and deleted sinks, so check xpd link list and xpd sink list: " + errorText(err)
 	}
-	var links, sinks []string
+	return describeOutletChanges(now, then)
+}
+
+// describeOutletChanges returns the warning for a restore that replaces the outlets now with the outlets then.
+func describeOutletChanges(now, then []outlet) string {
+	var links, revived, reverted, lost []string
+	hasSink := func(outlets []outlet, name string) bool {
+		return slices.ContainsFunc(outlets, func(o outlet) bool { return o.IsSink && o.Name == name })
+	}
 	for _, o := range then {
 		switch {
 		case slices.Contains(now, o):
-		case o.IsSink:
-			sinks = append(sinks, o.Name)
-		default:
+		case !o.IsSink:
 			links = append(links, o.Name)
+		case hasSink(now, o.Name):
+			reverted = append(reverted, o.Name)
+		default:
+			revived = append(revived, o.Name)
+		}
+	}
+	for _, o := range now {
+		if o.IsSink && !hasSink(then, o.Name) {
+			lost = append(lost, o.Name)
 		}
 	}
 	return joinWarnings(
 		nameOutlets("these revoked share links work again, until you repeat xpd link delete", links),
-		nameOutlets("these deleted sinks export again, until you repeat xpd sink delete", sinks))
+		nameOutlets("these deleted sinks export again, until you repeat xpd sink delete", revived),
+		nameOutlets("these sinks have their earlier definition or pause again, so check xpd sink list", reverted),
+		nameOutlets("these sinks are gone, until you repeat xpd sink create", lost))
 }
 
 func nameOutlets(problem string, names []string) string {

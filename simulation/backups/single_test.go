@@ -40,8 +40,12 @@ func TestSingleNode(t *testing.T) {
 	testkit.NoError(t, c.Links().End(ctx, key, links[1].ID))
 	_, err := c.Sinks().Remove(ctx, "lake")
 	testkit.NoError(t, err)
+	testkit.Must(c.Sinks().Pause(ctx, "kept"))(t)
+	_, err = c.Sinks().Add(ctx, pipeline.Addition{Sink: pipeline.Sink{Name: "later", To: t.TempDir()}})
+	testkit.NoError(t, err)
 	b.sql("DELETE FROM kept")
-	b.expect(0, []string{"restore", "--cluster", "--primary", "n1", "--at", at}, "xpd link delete: "+key+" "+links[1].ID+";", "xpd sink delete: lake.")
+	b.expect(0, []string{"restore", "--cluster", "--primary", "n1", "--at", at}, "xpd link delete: "+key+" "+links[1].ID+";",
+		"xpd sink delete: lake;", "xpd sink list: kept;", "xpd sink create: later.", "feed (database")
 	b.ready()
 	if n := queryNode[int](b, "n1", "SELECT count(*) FROM kept"); n != 1 {
 		t.Errorf("the restored table has %d rows, want 1", n)

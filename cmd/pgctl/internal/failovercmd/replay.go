@@ -76,6 +76,14 @@ func DescribePromotion(ctx context.Context, env *command.Env) string {
 			break
 		}
 	}
+	return b.String() + DescribeDisabledSubscriptions(ctx, env)
+}
+
+// DescribeDisabledSubscriptions names the subscriptions that the primary has disabled after a loss of data, or returns "".
+func DescribeDisabledSubscriptions(ctx context.Context, env *command.Env) string {
+	ctx, cancel := context.WithTimeout(ctx, command.RequestTimeout)
+	defer cancel()
+	var b strings.Builder
 	now, _ := env.Reader.Cluster(ctx)
 	for _, f := range now.Findings {
 		if f.Code == subscriptionsDisabled && f.Node == now.Primary {

@@ -16,6 +16,7 @@ import (
 	"github.com/xpd-platform/xpd/cmd/pgctl/internal/command"
 	"github.com/xpd-platform/xpd/cmd/pgctl/internal/connectcmd"
 	"github.com/xpd-platform/xpd/cmd/pgctl/internal/display"
+	"github.com/xpd-platform/xpd/cmd/pgctl/internal/failovercmd"
 	"github.com/xpd-platform/xpd/failover"
 	"github.com/xpd-platform/xpd/internal/credentials"
 	"github.com/xpd-platform/xpd/internal/words"
@@ -227,6 +228,7 @@ func (c *Restore) restoreCluster(ctx context.Context, env *command.Env, p pgclus
 	if run.Warning != "" {
 		fmt.Fprintf(env.Err, "WARNING: %s.\n", run.Warning)
 	}
+	fmt.Fprint(env.Err, failovercmd.DescribeDisabledSubscriptions(ctx, env))
 	connectcmd.AwaitEndpoints(ctx, env)
 	return env.Print(event, clustertext.EventText(event)+"The cluster accepts writes again.\nAny other nodes copy the data automatically, and a full backup follows.\n")
 }
