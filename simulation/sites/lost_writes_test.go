@@ -203,7 +203,9 @@ func TestLostWrites_ofForcedFailover(t *testing.T) { //nolint:paralleltest // se
 	b.awaitQuery(standbys, "SELECT count(*) FROM run", "1")
 	testkit.NoError(t, b.KillNode(ctx, standbys[0]))
 	b.visitAll(l, primary, 0, 15)
-	b.await("the switchover succeeds", func() bool { return !strings.Contains(b.tryPgctl(east, "switchover --yes --to "+string(standbys[1])), "FAILED:") })
+	b.await("the switchover succeeds", func() bool {
+		return !strings.Contains(b.tryPgctl(east, "switchover --yes --to "+string(standbys[1])), "FAILED:")
+	})
 	primary, standbys[1] = standbys[1], primary
 	b.visitAll(l, primary, 15, 30)
 	b.query(primary, "CHECKPOINT")
