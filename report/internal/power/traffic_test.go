@@ -102,7 +102,9 @@ func TestAnalyze_scalesTrafficByItsShare(t *testing.T) {
 		"a long low share":     {4 * week, 48, 5000, 2000},
 	} {
 		for _, isRamp := range []bool{true, false} {
-			p := newPastRun(tt.hours, func(h int) int64 { return countIf(h < tt.changeAt, int64(tt.before-tt.after)/100) + int64(tt.after)/100 })
+			p := newPastRun(tt.hours, func(h int) int64 {
+				return countIf(h < tt.changeAt, int64(tt.before-tt.after)/100) + int64(tt.after)/100
+			})
 			first, second := p.Experiment, p.Experiment
 			first.Slots, second.Slots, second.UpdatedAt = []experiment.SlotRange{{To: tt.before}}, []experiment.SlotRange{{To: tt.after}}, atHour(tt.changeAt)
 			versions := []experiment.Version{{Experiment: first}, {Experiment: second}}
