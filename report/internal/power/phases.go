@@ -41,10 +41,10 @@ func (p *PastExperiment) measureTraffic() traffic {
 
 func (ph phase) end() time.Time { return ph.hours[len(ph.hours)-1].Hour.Add(time.Hour) }
 
-// listPhases returns the phases in which the run had a share and units. An hour belongs to the phase in which the hour ends.
+// listPhases returns the phases in which the run had a share and units. An hour belongs to the phase in which its enrollment ends.
 func (p *PastExperiment) listPhases() (phases []phase) {
 	for _, hour := range p.HourlyNewUnits {
-		share := p.findShare(hour.Hour.Add(time.Hour - time.Microsecond))
+		share := p.findShare(slices.MinFunc([]time.Time{hour.Hour.Add(time.Hour - time.Microsecond), p.until}, time.Time.Compare))
 		if share == 0 {
 			continue
 		}
