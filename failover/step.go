@@ -460,7 +460,7 @@ func (d *draft) orderLead(id pgcluster.NodeID, sync pgcluster.SyncSet, barrier, 
 			return // Only a report shows whether the node's release accepts the field.
 		}
 		o.Lossy = last.Report.HoldsSubscriptions
-		if forced := d.s.Op.Forced; forced != nil && (o.Lossy || d.s.Site != nil) { // Releases before 0.5 reject this field too.
+		if forced := d.s.Op.Forced; forced != nil && (o.Lossy || d.s.Site != nil) { // A release without sites would reject this field too.
 			o.Site.MinTimeline = forced.Timeline
 		}
 	}
