@@ -29,11 +29,11 @@ func Normalize(text string) (string, error) {
 	if groupedErr != nil || decimalErr != nil || grouped == decimal {
 		return "", ErrNotNumber
 	}
-	return "", fmt.Errorf("%s %w: enter %s or %s", text, ErrAmbiguous, grouped, cells.Disambiguate(trimZeros(decimal.String())))
+	return "", fmt.Errorf("%s %w: enter %s or %s", text, ErrAmbiguous, grouped, cells.Disambiguate(TrimZeros(decimal.String())))
 }
 
-// trimZeros removes the trailing zeros of a fraction, and the decimal point if no fraction remains.
-func trimZeros(number string) string {
+// TrimZeros removes the trailing zeros of a fraction, and the decimal point if no fraction remains.
+func TrimZeros(number string) string {
 	if !strings.Contains(number, ".") {
 		return number
 	}
@@ -59,7 +59,7 @@ func ParseInt(text string) (int64, error) {
 	if errors.Is(err, ErrAmbiguous) {
 		return 0, err
 	}
-	n, err := strconv.ParseInt(trimZeros(number), 10, 64)
+	n, err := strconv.ParseInt(TrimZeros(number), 10, 64)
 	if err != nil {
 		return 0, ErrNotWhole
 	}

@@ -159,8 +159,8 @@ func (c Condition) formatOperand(o operand, valueType experiment.AttributeType) 
 		if values[i], err = formatLiteral(value, valueType); err != nil {
 			return "", invalid("value", "%s", err)
 		}
-		if isKnownNumber && strings.Contains(values[i], ".") { // A filter refuses trailing zeros.
-			values[i] = strings.TrimSuffix(strings.TrimRight(values[i], "0"), ".")
+		if isKnownNumber { // A filter refuses trailing zeros.
+			values[i] = numberinput.TrimZeros(values[i])
 		}
 	}
 	return strings.Join(values, ", "), nil
