@@ -118,8 +118,8 @@ func (d *decision) acceptDataLoss(r pgcluster.Report) {
 	})
 }
 
-// firstTimelineAfterLoss returns a timeline that the lost nodes cannot have used. Neither a backup repository nor a standby site could tell
-// two uses of a number apart.
+// firstTimelineAfterLoss returns a timeline well above those that the lost nodes are known to have used. Neither a backup repository nor a
+// standby site could tell two uses of a number apart.
 func (d *snapshot) firstTimelineAfterLoss() pgcluster.Timeline {
 	highest := d.highestOwnTimeline()
 	if d.s.Site == nil { // Otherwise the archived timeline can come from a promotion of the other site, which must stay ahead.
