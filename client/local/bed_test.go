@@ -98,7 +98,7 @@ type process struct {
 }
 
 type faultyTransport struct {
-	// If cut is set, all requests fail.
+	// If cut is set, all requests fail, including those that are under way.
 	cut           atomic.Bool
 	garbled       atomic.Bool // Renewals reach the node, but their responses are replaced with an empty object.
 	dropDecisions atomic.Bool // Only requests that upload decisions fail.
@@ -109,6 +109,9 @@ func (l *faultyTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 		return nil, errors.New("the line is cut")
 	}
 	resp, err := http.DefaultTransport.RoundTrip(r)
+	if err == nil && l.cut.Load() { // Otherwise a slow renewal could report an edit that began after the cut.
+		return nil, errors.Join(errors.New("the line is cut"), resp.Body.Close())
+	}
 	if err == nil && l.garbled.Load() && r.Method == http.MethodPut {
 		err, resp.Body = resp.Body.Close(), io.NopCloser(strings.NewReader("{}"))
 	}
