@@ -79,6 +79,9 @@ func findUncountedEvents(ctx context.Context, events eventsql.Scope, e experimen
 	if out.IgnoredCorrections, err = events.FindIgnoredCorrections(ctx, e); err != nil {
 		return err
 	}
+	if out.DoubtfulConditions, err = events.FindDoubtfulConditions(ctx, e); err != nil {
+		return err
+	}
 	out.OtherUnitTypes, err = events.FindOtherUnitTypes(ctx, e, firstExposure)
 	return err
 }

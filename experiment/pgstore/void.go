@@ -17,12 +17,25 @@ import (
 // event keeps its ID, so that sending the event again does not restore it.
 const voidSQL = `UPDATE event SET type = '(' || type || ')' WHERE id = $1 AND type NOT LIKE '(%'`
 
+// voidCancellationsSQL voids the cancellations of the order of the voided event $1, if the order has no other total left. A single
+// total of 0 would count as a free order.
+const voidCancellationsSQL = `
+WITH total AS MATERIALIZED (
+	SELECT e.id, e.items_total FROM event voided
+	JOIN event e ON e.order_id = voided.order_id AND e.type = 'purchase' AND e.items_total >= 0 AND e.unit_key = ANY (
+		ARRAY(SELECT other.unit_key FROM alias own JOIN alias other USING (person) WHERE own.unit_key = voided.unit_key) || voided.unit_key)
+	WHERE voided.id = $1 AND voided.type = '(purchase)' AND voided.items_total > 0
+)
+UPDATE event SET type = '(purchase)' WHERE id = ANY (ARRAY(SELECT id FROM total)) AND NOT EXISTS (SELECT FROM total WHERE items_total > 0)`
+
 // VoidEvent removes an event that was sent by mistake from all results. It is idempotent, and returns
 // experiment.ErrNotFound for an unknown ID.
 func (s *Store) VoidEvent(ctx context.Context, id experiment.EventID) error {
 	err := pgtx.Write(ctx, s.db, func(ctx context.Context, tx pgx.Tx) error {
-		if _, err := tx.Exec(ctx, voidSQL, [16]byte(id)); err != nil {
-			return err
+		for _, sql := range []string{voidSQL, voidCancellationsSQL} {
+			if _, err := tx.Exec(ctx, sql, [16]byte(id)); err != nil {
+				return err
+			}
 		}
 		var one int
 		err := tx.QueryRow(ctx, `SELECT 1 FROM event WHERE id = $1`, [16]byte(id)).Scan(&one)

@@ -119,6 +119,11 @@ func (m Metric) measure(events []Event) (o observation) {
 		if m.isInDenominator(e) {
 			o.per++
 		}
+		if m.Kind == "mean" && m.Property == "" && m.matches(e) {
+			for _, value := range e.refundedValues {
+				o.add(value)
+			}
+		}
 		if o.isConverted = o.isConverted || m.converts(e); !m.isInNumerator(e) {
 			continue
 		}
@@ -137,7 +142,7 @@ func (m Metric) measure(events []Event) (o observation) {
 			o.add(float64(e.Discounts - e.refunded.Discounts))
 			o.add(float64(e.refunded.Discounts))
 		case "quantile":
-			o.values = append(o.values, *m.valueOf(e))
+			o.values = append(o.values, m.netValueOf(e))
 		case "order_quantile":
 			o.values = append(o.values, float64(e.Total-e.Discounts))
 		case "distinct", "active_days":
@@ -171,6 +176,17 @@ func (m Metric) valueOf(e Event) *float64 {
 		return e.listCurrentProperties().parseNumber(m.Property)
 	}
 	return e.Value
+}
+
+// netValueOf is valueOf with the values of an order's refunds added. A refund does not change a property.
+func (m Metric) netValueOf(e Event) float64 {
+	net := *m.valueOf(e)
+	if m.Property == "" {
+		for _, value := range e.refundedValues {
+			net += value
+		}
+	}
+	return net
 }
 
 func (m Metric) needsValue() bool { return m.Kind == "mean" || m.Kind == "quantile" }

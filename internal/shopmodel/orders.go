@@ -1,5 +1,7 @@
 package shopmodel
 
+import "cmp"
+
 // isKnownLate reports whether the order is in the history of an exposure, but its first version is dated after the end of that
 // history and has arrived after the exposure.
 func (o Order) isKnownLate(x Exposure, scope Scope) bool {
@@ -18,17 +20,21 @@ func (o Order) resolve(version Version, scope Scope) []Event {
 		return nil
 	}
 	net := Event{At: version.PlacedAt, User: version.Buyer, Type: Purchase, Properties: version.Properties, Amounts: version.Amounts, ordered: version.Amounts}
-	net.corrected = version.Corrected
+	net.corrected, net.Value = version.Corrected, version.Value
 	var foreign []Event
 	for _, r := range o.Refunds {
-		switch {
-		case !scope.hasHappened(r.At) || !scope.includes(r.At):
-		case r.Currency == net.Currency:
+		if !scope.hasHappened(r.At) || !scope.includes(r.At) {
+			continue
+		}
+		if r.Value != nil {
+			net.refundedValues = append(net.refundedValues, *r.Value)
+		}
+		if r.Currency == net.Currency {
 			net.Total, net.Discounts = net.Total+r.Total, net.Discounts+r.Discounts
 			net.refunded.Total, net.refunded.Discounts = net.Total-version.Total, net.Discounts-version.Discounts
-		default:
+		} else {
 			refund := net
-			refund.Amounts, refund.refunded = r.Amounts, Amounts{}
+			refund.Amounts, refund.refunded, refund.Value, refund.refundedValues = r.Amounts, Amounts{}, nil, nil
 			foreign = append(foreign, refund)
 		}
 	}
@@ -47,6 +53,7 @@ func (o Order) versionAtCutOff(scope Scope, people identities) (last Version, ho
 			id, person = v.Buyer, people.at(v.Buyer, v.At)
 		}
 		if scope.hasHappened(v.At) && scope.includes(v.ChangedAt) {
+			v.Value = cmp.Or(v.Value, last.Value)
 			last, holder = v, person
 			last.Buyer = id
 		}

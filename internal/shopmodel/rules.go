@@ -108,7 +108,8 @@ func (e Event) withFields() Properties {
 		all["currency"] = order.Currency
 	} else if e.Type == Purchase {
 		all = Properties{"items_total": order.Total, "discounts": order.Discounts, "currency": order.Currency}
-	} else if e.Value != nil {
+	}
+	if e.Value != nil {
 		all["value"] = strconv.FormatFloat(*e.Value, 'f', -1, 64)
 	}
 	maps.Copy(all, e.listCurrentProperties())

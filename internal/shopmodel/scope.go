@@ -140,12 +140,12 @@ func (u Unit) Segment(dimension string) string {
 		return "new"
 	case strings.HasPrefix(dimension, "experiment:"):
 		return u.OtherTreatment
-	case isKept:
+	case isKept && attribute != "":
 		return fmt.Sprint(attribute)
 	}
 	segment := ""
 	for _, e := range u.Events {
-		if value, has := e.Properties[dimension]; has && (segment == "" || e.At.Before(u.ExposedAt)) {
+		if value, has := e.Properties[dimension]; has && value != "" && (segment == "" || e.At.Before(u.ExposedAt)) {
 			segment = fmt.Sprint(value)
 		}
 	}

@@ -68,7 +68,8 @@ type Event struct {
 	ordered  Amounts // of the order's version, before refunds
 	refunded Amounts // the refunds that Amounts includes, if the event stands for an order
 
-	corrected Properties // of the order's version
+	corrected      Properties // of the order's version
+	refundedValues []float64  // of the order's refunds that have a value
 }
 
 // Order is the history of one row in the shop's table of orders.
@@ -97,6 +98,7 @@ type Version struct {
 	PlacedAt   time.Time
 	Status     Status
 	Buyer      string
+	Value      *float64 // Without a value, the version keeps the order's earlier value.
 	Properties Properties
 	Amounts
 
@@ -109,7 +111,8 @@ type Version struct {
 
 // Refund returns a part of an order's amounts.
 type Refund struct {
-	At time.Time
+	At    time.Time
+	Value *float64
 	Amounts
 }
 

@@ -27,6 +27,8 @@ type Report struct {
 	LateHistory *LateHistory `json:"late_history,omitempty"`
 	// The properties of orders whose corrections a metric's where ignores.
 	IgnoredCorrections []IgnoredCorrection `json:"ignored_corrections,omitempty"`
+	// The conditions of filters that name an unknown property, or that miss some of a property's values.
+	DoubtfulConditions []DoubtfulCondition `json:"doubtful_conditions,omitempty"`
 	// The event types of the metrics that mostly name another unit type than the experiment's.
 	OtherUnitTypes []OtherUnitType `json:"other_unit_types,omitempty"`
 	// Set in a holdout report, whose two groups appear as treatments and whose time range appears as the run.

@@ -105,7 +105,7 @@ func (m Metric) unsignedParts() (parts []string) {
 	return parts
 }
 
-// UncountedEventWarnings describes MissingHistory, LateHistory, IgnoredCorrections and OtherUnitTypes.
+// UncountedEventWarnings describes MissingHistory, LateHistory, IgnoredCorrections, DoubtfulConditions and OtherUnitTypes.
 func (r Report) UncountedEventWarnings() (warnings []string) {
 	if r.MissingHistory != nil {
 		warnings = append(warnings, "The adjustment for behavior before exposure lacks some events, so the effects can differ from the run's final result: "+
@@ -115,6 +115,7 @@ func (r Report) UncountedEventWarnings() (warnings []string) {
 	for _, c := range r.IgnoredCorrections {
 		warnings = append(warnings, c.warning())
 	}
+	warnings = append(warnings, r.doubtfulConditionWarnings()...)
 	for _, o := range r.OtherUnitTypes {
 		warnings = append(warnings, o.warning())
 	}

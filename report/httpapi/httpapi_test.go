@@ -147,7 +147,7 @@ func send(t *testing.T, req *http.Request, accept ...string) *httptest.ResponseR
 	full.Missing = &content.MissingEvents{MissingMonths: missing, Metrics: []string{"m"}, OnlyBaseline: true, SplitOrders: &content.SplitOrders{Months: missing.Months}}
 	full.MissingHistory, full.OtherUnitTypes, full.Method.IsAdjusted, full.Method.TunedUnits = &missing, []content.OtherUnitType{{}}, true, 5000
 	full.LateHistory = &content.LateHistory{Unadjusted: []string{"m"}, Baselines: []string{"m"}}
-	full.IgnoredCorrections = []content.IgnoredCorrection{{}}
+	full.IgnoredCorrections, full.DoubtfulConditions = []content.IgnoredCorrection{{}}, []content.DoubtfulCondition{{Example: "t"}}
 	full.Analyses = []content.Analysis{{Look: 1, Waiting: true, Metrics: full.Metrics}}
 	full.Method.Plan = &content.Plan{At: new(time.Unix(2, 0)), Next: 50, Shown: content.AnalysisInterim, Analyzed: 25, Overrun: true, Pending: &full.Analyses[0]}
 	full.Place, full.Source = &pipeline.Place{Generation: 1, Position: 2}, &content.Source{From: content.FromClickHouse, Except: []string{"m"}, Why: "both"}

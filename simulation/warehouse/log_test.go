@@ -51,7 +51,7 @@ func (s *shop) assign(from, to int) {
 func (s *shop) randomProperties() map[string]experiment.Value {
 	all := map[string]experiment.Value{}
 	if s.IntN(3) > 0 {
-		all["device"] = experiment.StringValue(pick(s, "mobile", "mobile", "desk", "it's \"ü\\", "1"))
+		all["device"] = experiment.StringValue(pick(s, "mobile", "mobile", "desk", "it's \"ü\\", "1", ""))
 	}
 	if s.IntN(2) > 0 {
 		all["size"] = pick(s, experiment.IntValue(1), experiment.FloatValue(1), experiment.StringValue("1"), experiment.FloatValue(1.5), experiment.IntValue(10), experiment.BoolValue(true),

@@ -151,7 +151,7 @@ func keptAttributeSource(name string) valueSource {
 		return `
 		SELECT ` + distinct + `a.unit_key, ` + q.propertySQL(name) + ` AS value
 		FROM (SELECT unit_key, assigned_at, attributes AS properties FROM assignment WHERE run_id = $1) e JOIN ` + exposedIDsSQL(q, s) + ` a ON a.id = e.unit_key
-		WHERE e.assigned_at <= a.exposed AND ` + q.hasValueSQL(name) + order
+		WHERE e.assigned_at <= a.exposed AND ` + q.hasValueSQL(name) + ` AND ` + q.propertySQL(name) + ` <> ''` + order
 	})
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/xpd-platform/xpd/experiment"
@@ -32,8 +33,9 @@ func (c eventFilter) orderPropertyColumnsSQL(q *Query) (columns []string) {
 
 // filterOrdersSQL keeps the orders that match c, with all of their purchase events, because a cancellation or refund rarely repeats
 // properties such as the device. One of the events that have a property decides that property, so an order never has two different values.
-// For c.where, that is the event closest to the order's placement. Otherwise it is the effective total, or else the last total sent, or else the
-// closest refund. Of an order's versions, only the last can decide.
+// For c.where, that is the total closest to the order's placement. Otherwise it is the effective total, or else the last total sent. A refund
+// can only supply a missing property. If an earlier version has a property that the last version lacks, the table has removed the property, and
+// only a total that was sent after the last version can supply the property.
 //
 // If c has a property, each total gets the order's value of that property, and the refunds are omitted.
 func (c eventFilter) filterOrdersSQL(q *Query, purchases string) string {
@@ -41,17 +43,18 @@ func (c eventFilter) filterOrdersSQL(q *Query, purchases string) string {
 	if matched+len(printed) == 0 && c.rule == nil {
 		return purchases
 	}
-	isIgnored := `((sent_first OR NOT distrusted) AND NOT (superseded AND ` + isVersionSQL() + `)) IS NOT TRUE`
+	isOldVersion := `(superseded AND ` + isVersionSQL() + `) IS TRUE`
 	distance := q.microsecondsSQL(q.differenceSQL(`occurred_at`, `coalesce(placed_at, occurred_at)`))
 	columns, conditions := []string{`*`}, []string{`true`}
 	for i := range matched + len(printed) {
-		precedence := `abs(` + distance + `)`
+		precedence, missing := `abs(`+distance+`)`, strconv.FormatBool(c.allowsMissing)
 		if i >= matched {
-			precedence = `items_total < 0, overruled, stands IS NOT TRUE, CASE WHEN items_total >= 0 THEN sequence_at END DESC, ` + precedence
+			precedence, missing = `overruled, stands IS NOT TRUE, CASE WHEN items_total >= 0 THEN sequence_at END DESC, `+precedence, `NULL`
 		}
-		decided := fmt.Sprintf(`first_value(told%d) OVER (
+		decided := fmt.Sprintf(`first_value(CASE WHEN %s THEN %s ELSE told%d END) OVER (
 				PARTITION BY %s
-				ORDER BY %s, tells%[1]d IS NOT TRUE, superseded, %[4]s, sequence_at, id)`, i, orderAtCutoffSQL, isIgnored, precedence)
+				ORDER BY (sent_first OR NOT distrusted) IS NOT TRUE, tells%[3]d IS NOT TRUE, items_total < 0, superseded, NOT (%[1]s),
+					%[5]s, sequence_at, id)`, isOldVersion, missing, i, orderAtCutoffSQL, precedence)
 		if i < matched {
 			conditions = append(conditions, fmt.Sprint(`decided`, i))
 		} else if c.fieldSQL(printed[i-matched]) != "" {
@@ -72,8 +75,11 @@ func (c eventFilter) filterOrdersSQL(q *Query, purchases string) string {
 	return c.withPropertyValueSQL(q, `SELECT *, `+valueSQL(c.property)+` AS property`+from+` AND items_total >= 0`)
 }
 
-// orderFieldSQL returns the field of the total that stands. A refund without an order has its own currency, but not the amounts of its order.
+// orderFieldSQL returns the order's value, or another field of the total that stands. A refund without an order has its own currency, but not the amounts of its order.
 func orderFieldSQL(name string, no int) string {
+	if field := fmt.Sprint(`field`, no); name == "value" {
+		return keptValueSQL(field, field)
+	}
 	sql := fmt.Sprintf(`max(CASE WHEN stands THEN field%d END) OVER (PARTITION BY %s)`, no, orderAtCutoffSQL)
 	if name == "currency" {
 		return fmt.Sprintf(`coalesce(%s, field%d)`, sql, no)

@@ -207,10 +207,13 @@ func classifiedPurchasesSQL(q *Query, s Scope, c eventFilter, kind experiment.Me
 	all.where, all.rule = nil, nil
 	columns = append(columns, c.orderPropertyColumnsSQL(q)...)
 	purchases := resolveOrdersSQL(q, s, `SELECT *, `+outOfRange+` AS out_of_range FROM `+share(exposedEventsSQL(q, s, all, strings.Join(columns, `, `)))+` e`)
+	if purchases = c.filterOrdersSQL(q, purchases); kind.NeedsValue && c.property == "" {
+		purchases = keepValuesSQL(purchases)
+	}
 	return c.markNewSQL(q, s, `fate = 'counts' AND stands AND NOT cancelled`, `placed_at`, `
 		SELECT *, CASE WHEN is_late OR `+isAfterCutoffSQL(q, s, `placed_at`)+` THEN 'after' WHEN out_of_range THEN 'out of range'
 			WHEN placed_at IS NULL THEN 'stray' `+c.windowSQL(q, `placed_at`)+`
 			WHEN overruled OR NOT (stands OR comes_off) THEN 'corrected' ELSE 'counts' END AS fate,
 			stands AND is_void AS cancelled
-		FROM `+share(c.filterOrdersSQL(q, purchases))+` purchase`)
+		FROM `+share(purchases)+` purchase`)
 }

@@ -22,18 +22,21 @@ func valuesSQL(q *Query, s Scope, m experiment.Metric, treatment int16) string {
 	SELECT unit_key, NULL::text AS currency, value FROM ` + q.shared(orderTotalsSQL(q, s, m)) + ` counted
 	WHERE currency = ` + q.Arg(s.currency, "text") + ` AND ` + inCell
 	}
-	var events string
-	if c.event == experiment.EventPurchase {
-		events = `(` + classifiedPurchasesSQL(q, s, c, m.Kind.Traits()) + `) act WHERE fate = 'counts' AND NOT is_void`
-	} else {
-		events = `(` + timedEventsSQL(q, s, c) + `) act WHERE timing = 'counts' AND NOT too_large`
-	}
 	value := `value`
 	if adds := addsSQL(m.Kind.Traits(), m.Event); adds != addsValueSQL {
 		value = `(` + adds + `)::float8`
 	}
+	var values string
+	if c.event == experiment.EventPurchase { // An order is one observation, net of its refunds. The sorting makes the rounding of the sum repeatable.
+		values = `SELECT unit_key, treatment, sum(` + value + ` ORDER BY id) AS value FROM (` + classifiedPurchasesSQL(q, s, c, m.Kind.Traits()) + `) act
+		WHERE fate = 'counts' AND NOT is_void AND ` + value + ` IS NOT NULL
+		GROUP BY treatment, ` + orderKeySQL + `
+		HAVING bool_or(stands)`
+	} else {
+		values = `SELECT unit_key, treatment, ` + value + ` AS value FROM (` + timedEventsSQL(q, s, c) + `) act WHERE timing = 'counts' AND NOT too_large AND ` + value + ` IS NOT NULL`
+	}
 	return `
-	SELECT unit_key, NULL::text AS currency, value FROM ` + q.shared(`SELECT unit_key, treatment, `+value+` AS value FROM `+events+` AND `+value+` IS NOT NULL`) + ` counted
+	SELECT unit_key, NULL::text AS currency, value FROM ` + q.shared(values) + ` counted
 	WHERE ` + inCell
 }
 

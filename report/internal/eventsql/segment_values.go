@@ -7,13 +7,13 @@ import (
 )
 
 // propertyValuesSQL selects the values of a property that the exposed units had up to the cutoff. The columns are unit_key, exposed, type,
-// value, and known_at, which is the time from which the value was known.
+// value, and known_at, which is the time from which the value was known. An empty string is not a value.
 func propertyValuesSQL(q *Query, s Scope, property string) string {
 	sql := `
 			SELECT unit_key, exposed, type, ` + q.propertySQL(property) + ` AS value, occurred_at AS known_at
 			FROM (` + exposedEventsSQL(q, s, eventFilter{}, `, e.type, e.properties`) + `
 				AND e.order_id IS NULL AND e.type NOT LIKE '(%' AND ` + q.hasValueSQL(property) + `) e
-			WHERE NOT late`
+			WHERE NOT late AND ` + q.propertySQL(property) + ` <> ''`
 	if s.events != "" { // Attributes have no orders.
 		return sql
 	}
@@ -33,7 +33,7 @@ func orderValuesSQL(q *Query, s Scope, property string) string {
 			FROM (
 				SELECT *, min(valid_from) FILTER (WHERE ` + isVersionSQL() + `) OVER sent_later AS replaced_from
 				FROM (` + dated + `) dated
-				WHERE value IS NOT NULL AND NOT late AND NOT (` + isAfterCutoffSQL(q, s, `known_at`) + `)
+				WHERE value <> '' AND NOT late AND NOT (` + isAfterCutoffSQL(q, s, `known_at`) + `)
 				WINDOW sent_later AS (
 					PARTITION BY unit_key, order_id ORDER BY sequence_at RANGE BETWEEN ` + q.Arg(time.Microsecond, "interval") + ` FOLLOWING AND UNBOUNDED FOLLOWING)
 			) told

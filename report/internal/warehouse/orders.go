@@ -120,7 +120,7 @@ WHERE arrayExists((x, r) -> greatest(x - occurred_at, occurred_at - x) <= %[4]d 
 		purchases, cutoff, eventsql.SentTogetherWithin.Microseconds(), eventsql.RepeatedWithin.Microseconds())
 }
 
-// ordersSQL is the equivalent of resolveOrdersSQL and filterOrdersSQL in package eventsql, with arrays instead of
+// ordersSQL is the equivalent of resolveOrdersSQL, filterOrdersSQL and keepValuesSQL in package eventsql, with arrays instead of
 // window functions. Lambdas must not capture arrays, because ClickHouse would copy the captured array for each element.
 //
 // purchases is the subquery with the purchase events. An event is overruled (overs) if a more trusted sender reported a total for
@@ -130,7 +130,8 @@ WHERE arrayExists((x, r) -> greatest(x - occurred_at, occurred_at - x) <= %[4]d 
 //
 // In purchases, named is true if the event has an order ID, sent is its creation stamp or else its arrival time, dated is true if it has
 // valid_from, unstamped is true if it has no creation stamp, held_until is when its order left the unit, off is its discount, code is its currency, trust is its sender (lower is more trusted), and tells has a bit for each filtered
-// property that it has. Within the query, standing is the array index of the effective total. eventsSQL describes the columns of the result.
+// property that it has. Within the query, standing is the array index of the effective total, and givens has the values that can be the order's value.
+// eventsSQL describes the columns of the result.
 func (r *session) ordersSQL(purchases string, c eventsql.EventFilter) string {
 	const carried = `person, cell, part, exposed, changed_late, beyond, named, totals, ts, rs, names, amounts, offs, codes, vals, unsigneds, tellings, matchings, versions`
 	skew, cutoff := itoa(experiment.ClockSkew.Microseconds()), microsSQL(r.bounds.Until)
@@ -162,38 +163,45 @@ func (r *session) ordersSQL(purchases string, c eventsql.EventFilter) string {
 		arrayMap((a, r, x, u) -> a >= 0 AND r < placing_sent OR u AND version_count > 0 AND x + ` + repeatedWithin + ` < last_change,
 			amounts, rs, ts, unsequenceds) AS olds,
 		arrayMap((s, old) -> old OR totals > 0 AND s > best, trusts, olds) AS overs, arrayMap((o, r) -> NOT o OR r = placing_sent, overs, rs) AS heards,
-		arrayMap((s, r, old, v) -> NOT (totals = 0 OR s <= best OR r = first_sent) OR old AND v, trusts, rs, olds, versions) AS mutes,
+		arrayMap((s, r) -> NOT (totals = 0 OR s <= best OR r = first_sent), trusts, rs) AS mutes,
+		arrayMap((v, a, s) -> if(a < 0 OR s > best, nan, v), vals, amounts, trusts) AS givens,
 		arrayReduce('min', arrayFilter((x, a, r) -> a >= 0 AND r = placing_sent, ts, amounts, rs)) AS first_at
 	FROM (` + grouped + `) WHERE ` + forceReadSQL(`totals, best, first_sent, placing_sent, version_count, last_change`)
 	timed := `
-	SELECT ` + carried + `, overs, olds, mutes, first_at, arrayCount(h -> h, heards) AS purchases,
+	SELECT ` + carried + `, overs, olds, mutes, givens, first_at, arrayCount(h -> h, heards) AS purchases,
 		arrayReduce('min', arrayFilter((x, a, h) -> a >= 0 AND h, ts, amounts, heards)) AS earliest,
 		arrayReduce('max', arrayFilter((x, a, o) -> a >= 0 AND NOT o, ts, amounts, overs)) AS latest,
 		arrayReduce('max', arrayFilter((r, a, o) -> a >= 0 AND NOT o, rs, amounts, overs)) AS last_sent
 	FROM (` + accepted + `)`
 	ranked := `
-	SELECT ` + carried + `, overs, olds, mutes, purchases, totals = 0 AND named AS stray,
+	SELECT ` + carried + `, overs, olds, mutes, givens, purchases, totals = 0 AND named AS stray,
 		multiIf(totals = 0, ts[1], first_at <= earliest + ` + skew + `, first_at, earliest) AS placed,
 		arraySort((i, o, a, x, r, n) -> (o, a < 0, NOT (a = 0 AND (x = latest OR r = last_sent)), x < latest - ` + skew + `, -r, -x, n),
 			arrayEnumerate(ts), overs, amounts, ts, rs, names)[1] AS standing
 	FROM (` + timed + `) WHERE ` + forceReadSQL(`latest, last_sent`)
-	priced := `SELECT ` + carried + `, overs, olds, mutes, purchases, stray, placed, standing, codes[standing] AS standing_code FROM (` + ranked + `)`
-	chosen := []string{`1`}
+	priced := `SELECT ` + carried + `, overs, olds, mutes, givens, purchases, stray, placed, standing, codes[standing] AS standing_code FROM (` + ranked + `)`
+	chosen, missing := []string{`1`}, 0 // missing is whether a missing property matches.
+	if c.AllowsMissing {
+		missing = 1
+	}
 	for i := range listProperties(c) {
-		chosen = append(chosen, fmt.Sprintf(`bitAnd(arraySort((m, mute, tl, old, x, r, n) -> (mute, bitAnd(tl, %d) = 0, old, if(stray, 0, greatest(x - placed, placed - x)), r, n),
-			matchings, mutes, tellings, olds, ts, rs, names)[1], %[1]d) != 0 AND %s`, 1<<i, forceReadSQL(`stray, placed`)))
+		chosen = append(chosen, fmt.Sprintf(`bitAnd(arraySort(
+			(m, mute, tl, a, old, v, x, r, n) -> (mute, bitAnd(tl, %d) = 0, a < 0, old, NOT (old AND v), if(stray, 0, greatest(x - placed, placed - x)), r, n),
+			arrayMap((m, old, v) -> if(old AND v, %d, m), matchings, olds, versions), mutes, tellings, amounts, olds, versions, ts, rs, names)[1], %[1]d) != 0
+			AND %[3]s`, 1<<i, missing<<i, forceReadSQL(`stray, placed`)))
 	}
 	return `
-SELECT person, cell, part, exposed, changed_late OR NOT stray AND placed > ` + cutoff + ` AS late, beyond, unsigned, val, placed, stray,
-	total, discount, cur, total >= 0 AND no = standing AS stands, overruled OR NOT (stands OR total < 0 AND NOT zero) AS corrected, void, stands AND void AS cancelled
+SELECT person, cell, part, exposed, changed_late OR NOT stray AND placed > ` + cutoff + ` AS late, beyond, unsigned, placed, stray,
+	if(stands, kept_val, own_val) AS val, total, discount, cur, total >= 0 AND no = standing AS stands, overruled OR NOT (stands OR total < 0 AND NOT zero) AS corrected, void, stands AND void AS cancelled
 FROM (
 	SELECT person, cell, part, exposed, changed_late, beyond, placed, stray, standing, amounts[standing] = 0 AS zero,
 		arraySum(arrayFilter((a, o, k) -> a < 0 AND NOT o AND k = standing_code, amounts, overs, codes)) AS refunds,
 		arraySum(arrayFilter((d, a, o, k) -> a < 0 AND NOT o AND k = standing_code, offs, amounts, overs, codes)) AS refunded_off,
 		totals > 0 AND (zero AND (purchases > 1 OR versions[standing]) OR refunds < 0 AND refunds + amounts[standing] <= greatest(0, refunded_off + offs[standing])) AS void,
+		if(isNaN(givens[standing]), arraySort((v, o, r, n) -> (isNaN(v), o, -r, n), givens, overs, rs, names)[1], givens[standing]) AS kept_val,
 		amounts, offs, codes, vals, unsigneds, overs, arrayEnumerate(amounts) AS nos
 	FROM (` + priced + `)
 	WHERE ` + strings.Join(chosen, ` AND `) + ` AND ` + forceReadSQL(`standing_code`) + `
 )
-ARRAY JOIN amounts AS total, offs AS discount, codes AS cur, vals AS val, unsigneds AS unsigned, overs AS overruled, nos AS no`
+ARRAY JOIN amounts AS total, offs AS discount, codes AS cur, vals AS own_val, unsigneds AS unsigned, overs AS overruled, nos AS no`
 }

@@ -75,9 +75,9 @@ func (r *session) propertyValuesSQL() string {
 	dated := `
 		SELECT person, exposed, order_name, told, sent, if(name IN (` + lateChangesSQL(purchases, `0`) + `), sent, t) AS known,
 			if(` + isVersionSQL() + `, t, toInt64(` + itoa(farFuture) + `)) AS start
-		FROM ` + purchases + ` AND tells AND NOT after_cutoff`
+		FROM ` + purchases + ` AND tells AND told != '' AND NOT after_cutoff`
 	return `(
-	SELECT person, exposed, told, t AS at FROM ` + others + ` WHERE NOT after_cutoff
+	SELECT person, exposed, told, t AS at FROM ` + others + ` WHERE NOT after_cutoff AND told != ''
 	UNION ALL
 	SELECT person, exposed, value AS told, known_at AS at FROM (
 		SELECT person, exposed, value, known_at, sent_at, sents, starts FROM (

@@ -1,4 +1,4 @@
--- $2 = device, $3 = device, $4 = device, $5 = items_total, $6 = items_total, $7 = items_total, $8 = -24h0m0s, $9 = -24h0m0s, $10 = -2160h0m0s, $11 = 5m0s, $12 = -24h0m0s, $13 = 999.999ms, $14 = 1ms, $15 = 999.999ms, $16 = -24h0m0s, $17 = -2160h0m0s, $18 = -24h0m0s, $22 = -336h0m0s
+-- $2 = device, $3 = device, $4 = device, $5 = items_total, $6 = items_total, $7 = items_total, $8 = -24h0m0s, $9 = -24h0m0s, $10 = -2160h0m0s, $11 = 5m0s, $12 = -24h0m0s, $13 = 999.999ms, $14 = 1ms, $15 = 999.999ms, $19 = -24h0m0s, $20 = -2160h0m0s, $21 = -24h0m0s, $22 = -336h0m0s
 SELECT treatment AS cell, 0 AS period, concat_ws(',', sum(z0), sum(z1), sum(z2), sum(z3), sum(z4), sum(z5), sum(z0 * z0), sum(z0 * z1), sum(z0 * z2), sum(z0 * z3), sum(z0 * z4), sum(z0 * z5), sum(z1 * z1), sum(z1 * z2), sum(z1 * z3), sum(z1 * z4), sum(z1 * z5), sum(z2 * z2), sum(z2 * z3), sum(z2 * z4), sum(z2 * z5), sum(z3 * z3), sum(z3 * z4), sum(z3 * z5), sum(z4 * z4), sum(z4 * z5), sum(z5 * z5)) AS moments
 FROM (SELECT unit_key, treatment, exposed, least(recent, 2000000000)::bigint AS z0, least(events, 1)::bigint AS z1, least(events, 2000000000)::bigint AS z2, floor(sqrt(least(events, 2000000000) * 10000))::bigint AS z3, least(greatest(amount, -2000000000), 2000000000)::bigint AS z4, floor(sqrt(greatest(least(greatest(amount, -2000000000), 2000000000), 0) * 100))::bigint AS z5 FROM (
     SELECT unit_key, treatment, exposed, count(*) FILTER (WHERE is_counted) AS events, least(greatest(sum(amount), -9e15), 9e15)::bigint AS amount,
@@ -7,16 +7,18 @@ FROM (SELECT unit_key, treatment, exposed, least(recent, 2000000000)::bigint AS 
       SELECT unit_key, treatment, exposed, placed_at AS occurred_at, stands AND NOT cancelled AS is_counted,
         CASE WHEN is_void THEN 0 ELSE items_total - coalesce(discounts, 0) END AS amount
       FROM (
-        SELECT *, CASE WHEN is_late OR placed_at > exposed + $16::interval THEN 'after' WHEN out_of_range THEN 'out of range'
-          WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < exposed + $17::interval THEN 'outside' WHEN placed_at >= exposed + $18::interval THEN 'outside'
+        SELECT *, CASE WHEN is_late OR placed_at > exposed + $19::interval THEN 'after' WHEN out_of_range THEN 'out of range'
+          WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < exposed + $20::interval THEN 'outside' WHEN placed_at >= exposed + $21::interval THEN 'outside'
           WHEN overruled OR NOT (stands OR comes_off) THEN 'corrected' ELSE 'counts' END AS fate,
           stands AND is_void AS cancelled
         FROM (SELECT *
-          FROM (SELECT *, first_value(told0) OVER (
+          FROM (SELECT *, first_value(CASE WHEN (superseded AND (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) IS TRUE THEN NULL ELSE told0 END) OVER (
                 PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late
-              ORDER BY ((sent_first OR NOT distrusted) AND NOT (superseded AND (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1))) IS NOT TRUE, tells0 IS NOT TRUE, superseded, items_total < 0, overruled, stands IS NOT TRUE, CASE WHEN items_total >= 0 THEN sequence_at END DESC, abs((extract(epoch FROM least(greatest(occurred_at, '1000-01-01T00:00:00Z'::timestamptz), '9999-01-01T00:00:00Z'::timestamptz) - least(greatest(coalesce(placed_at, occurred_at), '1000-01-01T00:00:00Z'::timestamptz), '9999-01-01T00:00:00Z'::timestamptz)) * 1000000)::bigint), sequence_at, id) AS decided0, coalesce(first_value(told1) OVER (
+              ORDER BY (sent_first OR NOT distrusted) IS NOT TRUE, tells0 IS NOT TRUE, items_total < 0, superseded, NOT ((superseded AND (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) IS TRUE),
+                overruled, stands IS NOT TRUE, CASE WHEN items_total >= 0 THEN sequence_at END DESC, abs((extract(epoch FROM least(greatest(occurred_at, '1000-01-01T00:00:00Z'::timestamptz), '9999-01-01T00:00:00Z'::timestamptz) - least(greatest(coalesce(placed_at, occurred_at), '1000-01-01T00:00:00Z'::timestamptz), '9999-01-01T00:00:00Z'::timestamptz)) * 1000000)::bigint), sequence_at, id) AS decided0, coalesce(first_value(CASE WHEN (superseded AND (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) IS TRUE THEN NULL ELSE told1 END) OVER (
                   PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late
-                ORDER BY ((sent_first OR NOT distrusted) AND NOT (superseded AND (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1))) IS NOT TRUE, tells1 IS NOT TRUE, superseded, items_total < 0, overruled, stands IS NOT TRUE, CASE WHEN items_total >= 0 THEN sequence_at END DESC, abs((extract(epoch FROM least(greatest(occurred_at, '1000-01-01T00:00:00Z'::timestamptz), '9999-01-01T00:00:00Z'::timestamptz) - least(greatest(coalesce(placed_at, occurred_at), '1000-01-01T00:00:00Z'::timestamptz), '9999-01-01T00:00:00Z'::timestamptz)) * 1000000)::bigint), sequence_at, id), max(CASE WHEN stands THEN field1 END) OVER (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)) AS decided1 FROM (
+                ORDER BY (sent_first OR NOT distrusted) IS NOT TRUE, tells1 IS NOT TRUE, items_total < 0, superseded, NOT ((superseded AND (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) IS TRUE),
+                  overruled, stands IS NOT TRUE, CASE WHEN items_total >= 0 THEN sequence_at END DESC, abs((extract(epoch FROM least(greatest(occurred_at, '1000-01-01T00:00:00Z'::timestamptz), '9999-01-01T00:00:00Z'::timestamptz) - least(greatest(coalesce(placed_at, occurred_at), '1000-01-01T00:00:00Z'::timestamptz), '9999-01-01T00:00:00Z'::timestamptz)) * 1000000)::bigint), sequence_at, id), max(CASE WHEN stands THEN field1 END) OVER (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)) AS decided1 FROM (
               SELECT *, items_total < 0 AND NOT overruled AND bool_or(stands AND items_total = 0) OVER whole IS NOT TRUE AS comes_off,
                 bool_or(stands AND (items_total = 0 AND (purchases > 1 OR (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OR refunds + items_total <= greatest(0, refunded_discounts + coalesce(discounts, 0)) AND refunds < 0)) OVER whole IS TRUE AS is_void
               FROM (
@@ -68,12 +70,12 @@ FROM (SELECT unit_key, treatment, exposed, least(recent, 2000000000)::bigint AS 
                   WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late), same_currency AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late, currency)
                 ) timed) ranked
               WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)) told) told
-          WHERE true AND (false OR (NOT (decided0 = ANY ($19::text[]))) OR (CASE WHEN decided1 ~ $20::text THEN left(decided1, 60)::float8 END > $21::float8))) purchase) judged WHERE fate = 'counts') earlier
+          WHERE true AND (false OR (NOT (decided0 = ANY ($16::text[]))) OR (CASE WHEN decided1 ~ $17::text THEN left(decided1, 60)::float8 END > $18::float8))) purchase) judged WHERE fate = 'counts') earlier
     GROUP BY unit_key, treatment, exposed) totals) history
 WHERE true
 GROUP BY 1, 2;
 
--- $2 = device, $3 = device, $4 = device, $5 = items_total, $6 = items_total, $7 = items_total, $8 = weight, $9 = weight, $10 = weight, $11 = 5m0s, $12 = 999.999ms, $13 = -1m0s, $19 = device, $20 = device, $21 = device, $22 = items_total, $23 = items_total, $24 = items_total, $25 = -24h0m0s, $26 = -24h0m0s, $27 = -2160h0m0s, $28 = 5m0s, $29 = -24h0m0s, $30 = 999.999ms, $31 = 1ms, $32 = 999.999ms, $33 = -24h0m0s, $34 = -2160h0m0s, $35 = -24h0m0s, $39 = -336h0m0s
+-- $2 = device, $3 = device, $4 = device, $5 = items_total, $6 = items_total, $7 = items_total, $8 = weight, $9 = weight, $10 = weight, $11 = 5m0s, $12 = 999.999ms, $18 = -1m0s, $19 = device, $20 = device, $21 = device, $22 = items_total, $23 = items_total, $24 = items_total, $25 = -24h0m0s, $26 = -24h0m0s, $27 = -2160h0m0s, $28 = 5m0s, $29 = -24h0m0s, $30 = 999.999ms, $31 = 1ms, $32 = 999.999ms, $36 = -24h0m0s, $37 = -2160h0m0s, $38 = -24h0m0s, $39 = -336h0m0s
 SELECT period, treatment AS cell, currency, coalesce(sum(counted), 0)::bigint AS counted, count(*) FILTER (WHERE acted) AS converted,
   coalesce(sum(amount), 0)::text AS sum, coalesce(sum(amount * amount), 0)::text AS squares, count(*) FILTER (WHERE is_capped) AS capped,
   coalesce(sum(volume), 0)::text AS exact_volume, coalesce(sum(unsigned), 0)::text AS exact_unsigned,
@@ -104,19 +106,22 @@ FROM (
             CASE WHEN is_void THEN 0 ELSE digits END AS value, abs(CASE WHEN is_void THEN 0 ELSE digits END) AS magnitude, scale
           FROM (
             SELECT *, CASE WHEN is_late OR false THEN 'after' WHEN out_of_range THEN 'out of range'
-              WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < exposed + $13::interval THEN 'before'
+              WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < exposed + $18::interval THEN 'before'
               WHEN overruled OR NOT (stands OR comes_off) THEN 'corrected' ELSE 'counts' END AS fate,
               stands AND is_void AS cancelled
             FROM (
               SELECT *, number::float8 AS value, number::numeric AS digits, 0 AS scale
-              FROM (SELECT *, CASE WHEN property ~ $18::text THEN substring(property, $17::text) END AS number FROM (SELECT *, decided2 AS property
-                  FROM (SELECT *, first_value(told0) OVER (
+              FROM (SELECT *, CASE WHEN property ~ $17::text THEN substring(property, $16::text) END AS number FROM (SELECT *, decided2 AS property
+                  FROM (SELECT *, first_value(CASE WHEN (superseded AND (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) IS TRUE THEN NULL ELSE told0 END) OVER (
                         PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late
-                      ORDER BY ((sent_first OR NOT distrusted) AND NOT (superseded AND (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1))) IS NOT TRUE, tells0 IS NOT TRUE, superseded, items_total < 0, overruled, stands IS NOT TRUE, CASE WHEN items_total >= 0 THEN sequence_at END DESC, abs((extract(epoch FROM least(greatest(occurred_at, '1000-01-01T00:00:00Z'::timestamptz), '9999-01-01T00:00:00Z'::timestamptz) - least(greatest(coalesce(placed_at, occurred_at), '1000-01-01T00:00:00Z'::timestamptz), '9999-01-01T00:00:00Z'::timestamptz)) * 1000000)::bigint), sequence_at, id) AS decided0, coalesce(first_value(told1) OVER (
+                      ORDER BY (sent_first OR NOT distrusted) IS NOT TRUE, tells0 IS NOT TRUE, items_total < 0, superseded, NOT ((superseded AND (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) IS TRUE),
+                        overruled, stands IS NOT TRUE, CASE WHEN items_total >= 0 THEN sequence_at END DESC, abs((extract(epoch FROM least(greatest(occurred_at, '1000-01-01T00:00:00Z'::timestamptz), '9999-01-01T00:00:00Z'::timestamptz) - least(greatest(coalesce(placed_at, occurred_at), '1000-01-01T00:00:00Z'::timestamptz), '9999-01-01T00:00:00Z'::timestamptz)) * 1000000)::bigint), sequence_at, id) AS decided0, coalesce(first_value(CASE WHEN (superseded AND (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) IS TRUE THEN NULL ELSE told1 END) OVER (
                           PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late
-                        ORDER BY ((sent_first OR NOT distrusted) AND NOT (superseded AND (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1))) IS NOT TRUE, tells1 IS NOT TRUE, superseded, items_total < 0, overruled, stands IS NOT TRUE, CASE WHEN items_total >= 0 THEN sequence_at END DESC, abs((extract(epoch FROM least(greatest(occurred_at, '1000-01-01T00:00:00Z'::timestamptz), '9999-01-01T00:00:00Z'::timestamptz) - least(greatest(coalesce(placed_at, occurred_at), '1000-01-01T00:00:00Z'::timestamptz), '9999-01-01T00:00:00Z'::timestamptz)) * 1000000)::bigint), sequence_at, id), max(CASE WHEN stands THEN field1 END) OVER (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)) AS decided1, first_value(told2) OVER (
+                        ORDER BY (sent_first OR NOT distrusted) IS NOT TRUE, tells1 IS NOT TRUE, items_total < 0, superseded, NOT ((superseded AND (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) IS TRUE),
+                          overruled, stands IS NOT TRUE, CASE WHEN items_total >= 0 THEN sequence_at END DESC, abs((extract(epoch FROM least(greatest(occurred_at, '1000-01-01T00:00:00Z'::timestamptz), '9999-01-01T00:00:00Z'::timestamptz) - least(greatest(coalesce(placed_at, occurred_at), '1000-01-01T00:00:00Z'::timestamptz), '9999-01-01T00:00:00Z'::timestamptz)) * 1000000)::bigint), sequence_at, id), max(CASE WHEN stands THEN field1 END) OVER (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)) AS decided1, first_value(CASE WHEN (superseded AND (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) IS TRUE THEN NULL ELSE told2 END) OVER (
                         PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late
-                      ORDER BY ((sent_first OR NOT distrusted) AND NOT (superseded AND (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1))) IS NOT TRUE, tells2 IS NOT TRUE, superseded, items_total < 0, overruled, stands IS NOT TRUE, CASE WHEN items_total >= 0 THEN sequence_at END DESC, abs((extract(epoch FROM least(greatest(occurred_at, '1000-01-01T00:00:00Z'::timestamptz), '9999-01-01T00:00:00Z'::timestamptz) - least(greatest(coalesce(placed_at, occurred_at), '1000-01-01T00:00:00Z'::timestamptz), '9999-01-01T00:00:00Z'::timestamptz)) * 1000000)::bigint), sequence_at, id) AS decided2 FROM (
+                      ORDER BY (sent_first OR NOT distrusted) IS NOT TRUE, tells2 IS NOT TRUE, items_total < 0, superseded, NOT ((superseded AND (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) IS TRUE),
+                        overruled, stands IS NOT TRUE, CASE WHEN items_total >= 0 THEN sequence_at END DESC, abs((extract(epoch FROM least(greatest(occurred_at, '1000-01-01T00:00:00Z'::timestamptz), '9999-01-01T00:00:00Z'::timestamptz) - least(greatest(coalesce(placed_at, occurred_at), '1000-01-01T00:00:00Z'::timestamptz), '9999-01-01T00:00:00Z'::timestamptz)) * 1000000)::bigint), sequence_at, id) AS decided2 FROM (
                       SELECT *, items_total < 0 AND NOT overruled AND bool_or(stands AND items_total = 0) OVER whole IS NOT TRUE AS comes_off,
                         bool_or(stands AND (items_total = 0 AND (purchases > 1 OR (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OR refunds + items_total <= greatest(0, refunded_discounts + coalesce(discounts, 0)) AND refunds < 0)) OVER whole IS TRUE AS is_void
                       FROM (
@@ -164,7 +169,7 @@ FROM (
                           WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late), same_currency AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late, currency)
                         ) timed) ranked
                       WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)) told) told
-                  WHERE true AND (false OR (NOT (decided0 = ANY ($14::text[]))) OR (CASE WHEN decided1 ~ $15::text THEN left(decided1, 60)::float8 END > $16::float8)) AND items_total >= 0) described) numbered) purchase) a WHERE true) act
+                  WHERE true AND (false OR (NOT (decided0 = ANY ($13::text[]))) OR (CASE WHEN decided1 ~ $14::text THEN left(decided1, 60)::float8 END > $15::float8)) AND items_total >= 0) described) numbered) purchase) a WHERE true) act
         WHERE period IS NOT NULL
         GROUP BY unit_key, treatment, period, currency) unit FULL JOIN (SELECT unit_key, treatment, exposed, least(recent, 2000000000)::bigint AS z0, least(events, 1)::bigint AS z1, least(events, 2000000000)::bigint AS z2, floor(sqrt(least(events, 2000000000) * 10000))::bigint AS z3, least(greatest(amount, -2000000000), 2000000000)::bigint AS z4, floor(sqrt(greatest(least(greatest(amount, -2000000000), 2000000000), 0) * 100))::bigint AS z5 FROM (
           SELECT unit_key, treatment, exposed, count(*) FILTER (WHERE is_counted) AS events, least(greatest(sum(amount), -9e15), 9e15)::bigint AS amount,
@@ -173,16 +178,18 @@ FROM (
             SELECT unit_key, treatment, exposed, placed_at AS occurred_at, stands AND NOT cancelled AS is_counted,
               CASE WHEN is_void THEN 0 ELSE items_total - coalesce(discounts, 0) END AS amount
             FROM (
-              SELECT *, CASE WHEN is_late OR placed_at > exposed + $33::interval THEN 'after' WHEN out_of_range THEN 'out of range'
-                WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < exposed + $34::interval THEN 'outside' WHEN placed_at >= exposed + $35::interval THEN 'outside'
+              SELECT *, CASE WHEN is_late OR placed_at > exposed + $36::interval THEN 'after' WHEN out_of_range THEN 'out of range'
+                WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < exposed + $37::interval THEN 'outside' WHEN placed_at >= exposed + $38::interval THEN 'outside'
                 WHEN overruled OR NOT (stands OR comes_off) THEN 'corrected' ELSE 'counts' END AS fate,
                 stands AND is_void AS cancelled
               FROM (SELECT *
-                FROM (SELECT *, first_value(told0) OVER (
+                FROM (SELECT *, first_value(CASE WHEN (superseded AND (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) IS TRUE THEN NULL ELSE told0 END) OVER (
                       PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late
-                    ORDER BY ((sent_first OR NOT distrusted) AND NOT (superseded AND (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1))) IS NOT TRUE, tells0 IS NOT TRUE, superseded, items_total < 0, overruled, stands IS NOT TRUE, CASE WHEN items_total >= 0 THEN sequence_at END DESC, abs((extract(epoch FROM least(greatest(occurred_at, '1000-01-01T00:00:00Z'::timestamptz), '9999-01-01T00:00:00Z'::timestamptz) - least(greatest(coalesce(placed_at, occurred_at), '1000-01-01T00:00:00Z'::timestamptz), '9999-01-01T00:00:00Z'::timestamptz)) * 1000000)::bigint), sequence_at, id) AS decided0, coalesce(first_value(told1) OVER (
+                    ORDER BY (sent_first OR NOT distrusted) IS NOT TRUE, tells0 IS NOT TRUE, items_total < 0, superseded, NOT ((superseded AND (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) IS TRUE),
+                      overruled, stands IS NOT TRUE, CASE WHEN items_total >= 0 THEN sequence_at END DESC, abs((extract(epoch FROM least(greatest(occurred_at, '1000-01-01T00:00:00Z'::timestamptz), '9999-01-01T00:00:00Z'::timestamptz) - least(greatest(coalesce(placed_at, occurred_at), '1000-01-01T00:00:00Z'::timestamptz), '9999-01-01T00:00:00Z'::timestamptz)) * 1000000)::bigint), sequence_at, id) AS decided0, coalesce(first_value(CASE WHEN (superseded AND (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) IS TRUE THEN NULL ELSE told1 END) OVER (
                         PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late
-                      ORDER BY ((sent_first OR NOT distrusted) AND NOT (superseded AND (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1))) IS NOT TRUE, tells1 IS NOT TRUE, superseded, items_total < 0, overruled, stands IS NOT TRUE, CASE WHEN items_total >= 0 THEN sequence_at END DESC, abs((extract(epoch FROM least(greatest(occurred_at, '1000-01-01T00:00:00Z'::timestamptz), '9999-01-01T00:00:00Z'::timestamptz) - least(greatest(coalesce(placed_at, occurred_at), '1000-01-01T00:00:00Z'::timestamptz), '9999-01-01T00:00:00Z'::timestamptz)) * 1000000)::bigint), sequence_at, id), max(CASE WHEN stands THEN field1 END) OVER (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)) AS decided1 FROM (
+                      ORDER BY (sent_first OR NOT distrusted) IS NOT TRUE, tells1 IS NOT TRUE, items_total < 0, superseded, NOT ((superseded AND (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) IS TRUE),
+                        overruled, stands IS NOT TRUE, CASE WHEN items_total >= 0 THEN sequence_at END DESC, abs((extract(epoch FROM least(greatest(occurred_at, '1000-01-01T00:00:00Z'::timestamptz), '9999-01-01T00:00:00Z'::timestamptz) - least(greatest(coalesce(placed_at, occurred_at), '1000-01-01T00:00:00Z'::timestamptz), '9999-01-01T00:00:00Z'::timestamptz)) * 1000000)::bigint), sequence_at, id), max(CASE WHEN stands THEN field1 END) OVER (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)) AS decided1 FROM (
                     SELECT *, items_total < 0 AND NOT overruled AND bool_or(stands AND items_total = 0) OVER whole IS NOT TRUE AS comes_off,
                       bool_or(stands AND (items_total = 0 AND (purchases > 1 OR (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OR refunds + items_total <= greatest(0, refunded_discounts + coalesce(discounts, 0)) AND refunds < 0)) OVER whole IS TRUE AS is_void
                     FROM (
@@ -234,13 +241,13 @@ FROM (
                         WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late), same_currency AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late, currency)
                       ) timed) ranked
                     WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)) told) told
-                WHERE true AND (false OR (NOT (decided0 = ANY ($36::text[]))) OR (CASE WHEN decided1 ~ $37::text THEN left(decided1, 60)::float8 END > $38::float8))) purchase) judged WHERE fate = 'counts') earlier
+                WHERE true AND (false OR (NOT (decided0 = ANY ($33::text[]))) OR (CASE WHEN decided1 ~ $34::text THEN left(decided1, 60)::float8 END > $35::float8))) purchase) judged WHERE fate = 'counts') earlier
           GROUP BY unit_key, treatment, exposed) totals) history ON history.unit_key = unit.unit_key
       WHERE coalesce(unit.treatment, -1) >= 0) unit) unit
 ) unit
 GROUP BY period, treatment, currency, is_capped;
 
--- $2 = device, $3 = device, $4 = device, $5 = items_total, $6 = items_total, $7 = items_total, $8 = weight, $9 = weight, $10 = weight, $11 = 5m0s, $12 = 999.999ms, $13 = 1ms, $14 = 999.999ms, $15 = -336h0m0s, $16 = -1m0s
+-- $2 = device, $3 = device, $4 = device, $5 = items_total, $6 = items_total, $7 = items_total, $8 = weight, $9 = weight, $10 = weight, $11 = 5m0s, $12 = 999.999ms, $13 = 1ms, $14 = 999.999ms, $20 = -336h0m0s, $21 = -1m0s
 SELECT period, treatment AS cell, currency, coalesce(sum(counted), 0)::bigint AS counted, count(*) FILTER (WHERE acted) AS converted,
   coalesce(sum(amount), 0)::text AS sum, coalesce(sum(amount * amount), 0)::text AS squares, count(*) FILTER (WHERE is_capped) AS capped,
   coalesce(sum(volume), 0)::text AS exact_volume, coalesce(sum(unsigned), 0)::text AS exact_unsigned,
@@ -268,19 +275,22 @@ FROM (
           CASE WHEN is_void THEN 0 ELSE digits END AS value, abs(CASE WHEN is_void THEN 0 ELSE digits END) AS magnitude, scale
         FROM (
           SELECT *, CASE WHEN is_late OR placed_at > exposed THEN 'after' WHEN out_of_range THEN 'out of range'
-            WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < exposed + $15::interval THEN 'before' WHEN placed_at >= exposed + $16::interval THEN 'outside'
+            WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < exposed + $20::interval THEN 'before' WHEN placed_at >= exposed + $21::interval THEN 'outside'
             WHEN overruled OR NOT (stands OR comes_off) THEN 'corrected' ELSE 'counts' END AS fate,
             stands AND is_void AS cancelled
           FROM (
             SELECT *, number::float8 AS value, number::numeric AS digits, 0 AS scale
-            FROM (SELECT *, CASE WHEN property ~ $21::text THEN substring(property, $20::text) END AS number FROM (SELECT *, decided2 AS property
-                FROM (SELECT *, first_value(told0) OVER (
+            FROM (SELECT *, CASE WHEN property ~ $19::text THEN substring(property, $18::text) END AS number FROM (SELECT *, decided2 AS property
+                FROM (SELECT *, first_value(CASE WHEN (superseded AND (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) IS TRUE THEN NULL ELSE told0 END) OVER (
                       PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late
-                    ORDER BY ((sent_first OR NOT distrusted) AND NOT (superseded AND (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1))) IS NOT TRUE, tells0 IS NOT TRUE, superseded, items_total < 0, overruled, stands IS NOT TRUE, CASE WHEN items_total >= 0 THEN sequence_at END DESC, abs((extract(epoch FROM least(greatest(occurred_at, '1000-01-01T00:00:00Z'::timestamptz), '9999-01-01T00:00:00Z'::timestamptz) - least(greatest(coalesce(placed_at, occurred_at), '1000-01-01T00:00:00Z'::timestamptz), '9999-01-01T00:00:00Z'::timestamptz)) * 1000000)::bigint), sequence_at, id) AS decided0, coalesce(first_value(told1) OVER (
+                    ORDER BY (sent_first OR NOT distrusted) IS NOT TRUE, tells0 IS NOT TRUE, items_total < 0, superseded, NOT ((superseded AND (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) IS TRUE),
+                      overruled, stands IS NOT TRUE, CASE WHEN items_total >= 0 THEN sequence_at END DESC, abs((extract(epoch FROM least(greatest(occurred_at, '1000-01-01T00:00:00Z'::timestamptz), '9999-01-01T00:00:00Z'::timestamptz) - least(greatest(coalesce(placed_at, occurred_at), '1000-01-01T00:00:00Z'::timestamptz), '9999-01-01T00:00:00Z'::timestamptz)) * 1000000)::bigint), sequence_at, id) AS decided0, coalesce(first_value(CASE WHEN (superseded AND (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) IS TRUE THEN NULL ELSE told1 END) OVER (
                         PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late
-                      ORDER BY ((sent_first OR NOT distrusted) AND NOT (superseded AND (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1))) IS NOT TRUE, tells1 IS NOT TRUE, superseded, items_total < 0, overruled, stands IS NOT TRUE, CASE WHEN items_total >= 0 THEN sequence_at END DESC, abs((extract(epoch FROM least(greatest(occurred_at, '1000-01-01T00:00:00Z'::timestamptz), '9999-01-01T00:00:00Z'::timestamptz) - least(greatest(coalesce(placed_at, occurred_at), '1000-01-01T00:00:00Z'::timestamptz), '9999-01-01T00:00:00Z'::timestamptz)) * 1000000)::bigint), sequence_at, id), max(CASE WHEN stands THEN field1 END) OVER (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)) AS decided1, first_value(told2) OVER (
+                      ORDER BY (sent_first OR NOT distrusted) IS NOT TRUE, tells1 IS NOT TRUE, items_total < 0, superseded, NOT ((superseded AND (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) IS TRUE),
+                        overruled, stands IS NOT TRUE, CASE WHEN items_total >= 0 THEN sequence_at END DESC, abs((extract(epoch FROM least(greatest(occurred_at, '1000-01-01T00:00:00Z'::timestamptz), '9999-01-01T00:00:00Z'::timestamptz) - least(greatest(coalesce(placed_at, occurred_at), '1000-01-01T00:00:00Z'::timestamptz), '9999-01-01T00:00:00Z'::timestamptz)) * 1000000)::bigint), sequence_at, id), max(CASE WHEN stands THEN field1 END) OVER (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)) AS decided1, first_value(CASE WHEN (superseded AND (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) IS TRUE THEN NULL ELSE told2 END) OVER (
                       PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late
-                    ORDER BY ((sent_first OR NOT distrusted) AND NOT (superseded AND (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1))) IS NOT TRUE, tells2 IS NOT TRUE, superseded, items_total < 0, overruled, stands IS NOT TRUE, CASE WHEN items_total >= 0 THEN sequence_at END DESC, abs((extract(epoch FROM least(greatest(occurred_at, '1000-01-01T00:00:00Z'::timestamptz), '9999-01-01T00:00:00Z'::timestamptz) - least(greatest(coalesce(placed_at, occurred_at), '1000-01-01T00:00:00Z'::timestamptz), '9999-01-01T00:00:00Z'::timestamptz)) * 1000000)::bigint), sequence_at, id) AS decided2 FROM (
+                    ORDER BY (sent_first OR NOT distrusted) IS NOT TRUE, tells2 IS NOT TRUE, items_total < 0, superseded, NOT ((superseded AND (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) IS TRUE),
+                      overruled, stands IS NOT TRUE, CASE WHEN items_total >= 0 THEN sequence_at END DESC, abs((extract(epoch FROM least(greatest(occurred_at, '1000-01-01T00:00:00Z'::timestamptz), '9999-01-01T00:00:00Z'::timestamptz) - least(greatest(coalesce(placed_at, occurred_at), '1000-01-01T00:00:00Z'::timestamptz), '9999-01-01T00:00:00Z'::timestamptz)) * 1000000)::bigint), sequence_at, id) AS decided2 FROM (
                     SELECT *, items_total < 0 AND NOT overruled AND bool_or(stands AND items_total = 0) OVER whole IS NOT TRUE AS comes_off,
                       bool_or(stands AND (items_total = 0 AND (purchases > 1 OR (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OR refunds + items_total <= greatest(0, refunded_discounts + coalesce(discounts, 0)) AND refunds < 0)) OVER whole IS TRUE AS is_void
                     FROM (
@@ -333,8 +343,24 @@ FROM (
                         WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late), same_currency AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late, currency)
                       ) timed) ranked
                     WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)) told) told
-                WHERE true AND (false OR (NOT (decided0 = ANY ($17::text[]))) OR (CASE WHEN decided1 ~ $18::text THEN left(decided1, 60)::float8 END > $19::float8)) AND items_total >= 0) described) numbered) purchase) a WHERE true) act
+                WHERE true AND (false OR (NOT (decided0 = ANY ($15::text[]))) OR (CASE WHEN decided1 ~ $16::text THEN left(decided1, 60)::float8 END > $17::float8)) AND items_total >= 0) described) numbered) purchase) a WHERE true) act
       WHERE period IS NOT NULL
       GROUP BY unit_key, treatment, period, currency) unit) unit
 ) unit
 GROUP BY period, treatment, currency, is_capped;
+
+-- $4 = items_total, $5 = items_total, $6 = -1m0s
+SELECT count(*) AS texts, count(text) AS known, min(CASE WHEN text <> '' AND (CASE WHEN text ~ $2::text THEN left(text, 60)::float8 END > $3::float8) IS NULL THEN text END) AS example
+FROM (SELECT DISTINCT coalesce((CASE WHEN e.properties ->> $4::text IS NOT NULL THEN (CASE jsonb_typeof(e.properties -> $5::text) WHEN 'number' THEN trim_scale((e.properties -> $5::text)::numeric)::text
+          ELSE e.properties ->> $5::text END) COLLATE "C" END), e.items_total::text) COLLATE "C" AS text FROM (
+    SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.properties, e.value, e.items_total, e.discounts, e.currency
+    FROM event e JOIN (
+      SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
+        greatest(a.exposed_at, a.assigned_at) AS exposed
+      FROM (SELECT *, unit_key AS id FROM (
+          SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
+          FROM assignment a
+          LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
+          WHERE a.run_id = $1) s) a
+      WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
+    WHERE e.type = 'purchase') e WHERE NOT late AND occurred_at >= exposed + $6::interval) listed;

@@ -2,8 +2,8 @@ SET LOCAL synchronous_commit = local;
 
 ANALYZE (SKIP_LOCKED) assignment, exposure;
 
--- $2 = city, $3 = city, $4 = city, $5 = city, $6 = 999.999ms, $7 = 1ms, $8 = 1µs, $9 = city, $10 = city
-SELECT array_agg(unit_key) AS keys, array_agg(value) AS texts FROM (SELECT * FROM (SELECT unit_key, coalesce(coalesce(source0_0.value, source0_1.value), $11::text) AS value FROM (SELECT a.unit_key FROM (
+-- $2 = city, $3 = city, $4 = city, $5 = city, $6 = city, $7 = 999.999ms, $8 = 1ms, $9 = 1µs, $10 = city, $11 = city, $12 = city
+SELECT array_agg(unit_key) AS keys, array_agg(value) AS texts FROM (SELECT * FROM (SELECT unit_key, coalesce(coalesce(source0_0.value, source0_1.value), $13::text) AS value FROM (SELECT a.unit_key FROM (
         SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
         FROM assignment a
         LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
@@ -29,18 +29,19 @@ SELECT array_agg(unit_key) AS keys, array_agg(value) AS texts FROM (SELECT * FRO
               WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
             WHERE true
               AND e.order_id IS NULL AND e.type NOT LIKE '(%' AND e.properties ->> $3::text IS NOT NULL) e
-          WHERE NOT late UNION ALL
+          WHERE NOT late AND (CASE jsonb_typeof(e.properties -> $4::text) WHEN 'number' THEN trim_scale((e.properties -> $4::text)::numeric)::text
+              ELSE e.properties ->> $4::text END) COLLATE "C" <> '' UNION ALL
           SELECT unit_key, exposed, 'purchase' AS type, value, known_at
           FROM (
             SELECT *, min(valid_from) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER sent_later AS replaced_from
             FROM (
               SELECT *, CASE WHEN items_total >= 0 AND valid_from IS NULL
-                AND sequence_at > min(sequence_at) FILTER (WHERE (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER (alike ORDER BY occurred_at RANGE BETWEEN $6::interval PRECEDING AND $6::interval FOLLOWING)
-                AND sequence_at > min(sequence_at) FILTER (WHERE (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER alike + $7::interval THEN sequence_at ELSE coalesce(valid_from, occurred_at) END AS known_at
+                AND sequence_at > min(sequence_at) FILTER (WHERE (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER (alike ORDER BY occurred_at RANGE BETWEEN $7::interval PRECEDING AND $7::interval FOLLOWING)
+                AND sequence_at > min(sequence_at) FILTER (WHERE (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER alike + $8::interval THEN sequence_at ELSE coalesce(valid_from, occurred_at) END AS known_at
               FROM (
                 SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, false AS out_of_range, e.id, coalesce(e.created_at, e.received_at) AS sequence_at, e.created_at IS NULL AS is_unstamped, e.valid_from,
-                  e.items_total, e.discounts, e.currency, e.order_id, e.sender, CASE WHEN e.properties ->> $4::text IS NOT NULL THEN (CASE jsonb_typeof(e.properties -> $5::text) WHEN 'number' THEN trim_scale((e.properties -> $5::text)::numeric)::text
-                    ELSE e.properties ->> $5::text END) COLLATE "C" END AS value
+                  e.items_total, e.discounts, e.currency, e.order_id, e.sender, CASE WHEN e.properties ->> $5::text IS NOT NULL THEN (CASE jsonb_typeof(e.properties -> $6::text) WHEN 'number' THEN trim_scale((e.properties -> $6::text)::numeric)::text
+                    ELSE e.properties ->> $6::text END) COLLATE "C" END AS value
                 FROM event e JOIN (
                   SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
                     greatest(a.exposed_at, a.assigned_at) AS exposed
@@ -52,9 +53,9 @@ SELECT array_agg(unit_key) AS keys, array_agg(value) AS texts FROM (SELECT * FRO
                   WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
                 WHERE e.type = 'purchase' AND e.order_id IS NOT NULL) purchase
               WINDOW alike AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, items_total >= 0, coalesce(sender, 1))) dated
-            WHERE value IS NOT NULL AND NOT late AND NOT (false)
+            WHERE value <> '' AND NOT late AND NOT (false)
             WINDOW sent_later AS (
-                PARTITION BY unit_key, order_id ORDER BY sequence_at RANGE BETWEEN $8::interval FOLLOWING AND UNBOUNDED FOLLOWING)
+                PARTITION BY unit_key, order_id ORDER BY sequence_at RANGE BETWEEN $9::interval FOLLOWING AND UNBOUNDED FOLLOWING)
           ) told
           WHERE (replaced_from <= known_at) IS NOT TRUE) e
         GROUP BY 1, 2, 3
@@ -67,8 +68,8 @@ SELECT array_agg(unit_key) AS keys, array_agg(value) AS texts FROM (SELECT * FRO
         SELECT unit_key, value, known_at > exposed AS is_after,
           min(least(greatest(greatest(known_at, exposed), '1000-01-01T00:00:00Z'::timestamptz), '9999-01-01T00:00:00Z'::timestamptz) - least(greatest(least(known_at, exposed), '1000-01-01T00:00:00Z'::timestamptz), '9999-01-01T00:00:00Z'::timestamptz)) AS distance
         FROM (
-          SELECT unit_key, exposed, type, (CASE jsonb_typeof(e.properties -> $9::text) WHEN 'number' THEN trim_scale((e.properties -> $9::text)::numeric)::text
-              ELSE e.properties ->> $9::text END) COLLATE "C" AS value, occurred_at AS known_at
+          SELECT unit_key, exposed, type, (CASE jsonb_typeof(e.properties -> $10::text) WHEN 'number' THEN trim_scale((e.properties -> $10::text)::numeric)::text
+              ELSE e.properties ->> $10::text END) COLLATE "C" AS value, occurred_at AS known_at
           FROM (
             SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.type, e.properties
             FROM (SELECT unit_key, since AS occurred_at, since AS received_at, attributes AS properties,
@@ -82,8 +83,9 @@ SELECT array_agg(unit_key) AS keys, array_agg(value) AS texts FROM (SELECT * FRO
                   WHERE a.run_id = $1) s) a
               WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
             WHERE true
-              AND e.order_id IS NULL AND e.type NOT LIKE '(%' AND e.properties ->> $10::text IS NOT NULL) e
-          WHERE NOT late) e
+              AND e.order_id IS NULL AND e.type NOT LIKE '(%' AND e.properties ->> $11::text IS NOT NULL) e
+          WHERE NOT late AND (CASE jsonb_typeof(e.properties -> $12::text) WHEN 'number' THEN trim_scale((e.properties -> $12::text)::numeric)::text
+              ELSE e.properties ->> $12::text END) COLLATE "C" <> '') e
         GROUP BY 1, 2, 3
       ) seen
       ORDER BY unit_key, is_after, distance, value
@@ -91,8 +93,8 @@ SELECT array_agg(unit_key) AS keys, array_agg(value) AS texts FROM (SELECT * FRO
 
 SELECT ARRAY(SELECT unit_key FROM exposure WHERE run_id = $1 LIMIT $2);
 
--- $3 = city, $5 = city, $6 = city, $7 = city, $8 = 999.999ms, $9 = 1ms, $11 = 1µs, $12 = city, $14 = city
-SELECT array_agg(unit_key) AS keys, array_agg(value) AS texts FROM (SELECT * FROM (SELECT unit_key, coalesce(coalesce(source0_0.value, source0_1.value), $15::text) AS value FROM (SELECT a.unit_key FROM (
+-- $3 = city, $5 = city, $6 = city, $7 = city, $8 = city, $9 = 999.999ms, $10 = 1ms, $12 = 1µs, $13 = city, $15 = city, $16 = city
+SELECT array_agg(unit_key) AS keys, array_agg(value) AS texts FROM (SELECT * FROM (SELECT unit_key, coalesce(coalesce(source0_0.value, source0_1.value), $17::text) AS value FROM (SELECT a.unit_key FROM (
         SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
         FROM assignment a
         LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
@@ -118,18 +120,19 @@ SELECT array_agg(unit_key) AS keys, array_agg(value) AS texts FROM (SELECT * FRO
               WHERE a.exposed_at IS NOT NULL AND a.unit_key = ANY ($4::uuid[]) AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
             WHERE true
               AND e.order_id IS NULL AND e.type NOT LIKE '(%' AND e.properties ->> $5::text IS NOT NULL) e
-          WHERE NOT late UNION ALL
+          WHERE NOT late AND (CASE jsonb_typeof(e.properties -> $6::text) WHEN 'number' THEN trim_scale((e.properties -> $6::text)::numeric)::text
+              ELSE e.properties ->> $6::text END) COLLATE "C" <> '' UNION ALL
           SELECT unit_key, exposed, 'purchase' AS type, value, known_at
           FROM (
             SELECT *, min(valid_from) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER sent_later AS replaced_from
             FROM (
               SELECT *, CASE WHEN items_total >= 0 AND valid_from IS NULL
-                AND sequence_at > min(sequence_at) FILTER (WHERE (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER (alike ORDER BY occurred_at RANGE BETWEEN $8::interval PRECEDING AND $8::interval FOLLOWING)
-                AND sequence_at > min(sequence_at) FILTER (WHERE (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER alike + $9::interval THEN sequence_at ELSE coalesce(valid_from, occurred_at) END AS known_at
+                AND sequence_at > min(sequence_at) FILTER (WHERE (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER (alike ORDER BY occurred_at RANGE BETWEEN $9::interval PRECEDING AND $9::interval FOLLOWING)
+                AND sequence_at > min(sequence_at) FILTER (WHERE (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER alike + $10::interval THEN sequence_at ELSE coalesce(valid_from, occurred_at) END AS known_at
               FROM (
                 SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, false AS out_of_range, e.id, coalesce(e.created_at, e.received_at) AS sequence_at, e.created_at IS NULL AS is_unstamped, e.valid_from,
-                  e.items_total, e.discounts, e.currency, e.order_id, e.sender, CASE WHEN e.properties ->> $6::text IS NOT NULL THEN (CASE jsonb_typeof(e.properties -> $7::text) WHEN 'number' THEN trim_scale((e.properties -> $7::text)::numeric)::text
-                    ELSE e.properties ->> $7::text END) COLLATE "C" END AS value
+                  e.items_total, e.discounts, e.currency, e.order_id, e.sender, CASE WHEN e.properties ->> $7::text IS NOT NULL THEN (CASE jsonb_typeof(e.properties -> $8::text) WHEN 'number' THEN trim_scale((e.properties -> $8::text)::numeric)::text
+                    ELSE e.properties ->> $8::text END) COLLATE "C" END AS value
                 FROM event e JOIN (
                   SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
                     greatest(a.exposed_at, a.assigned_at) AS exposed
@@ -138,12 +141,12 @@ SELECT array_agg(unit_key) AS keys, array_agg(value) AS texts FROM (SELECT * FRO
                       FROM assignment a
                       LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
                       WHERE a.run_id = $1) s) a
-                  WHERE a.exposed_at IS NOT NULL AND a.unit_key = ANY ($10::uuid[]) AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
+                  WHERE a.exposed_at IS NOT NULL AND a.unit_key = ANY ($11::uuid[]) AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
                 WHERE e.type = 'purchase' AND e.order_id IS NOT NULL) purchase
               WINDOW alike AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, items_total >= 0, coalesce(sender, 1))) dated
-            WHERE value IS NOT NULL AND NOT late AND NOT (false)
+            WHERE value <> '' AND NOT late AND NOT (false)
             WINDOW sent_later AS (
-                PARTITION BY unit_key, order_id ORDER BY sequence_at RANGE BETWEEN $11::interval FOLLOWING AND UNBOUNDED FOLLOWING)
+                PARTITION BY unit_key, order_id ORDER BY sequence_at RANGE BETWEEN $12::interval FOLLOWING AND UNBOUNDED FOLLOWING)
           ) told
           WHERE (replaced_from <= known_at) IS NOT TRUE) e
         GROUP BY 1, 2, 3
@@ -156,8 +159,8 @@ SELECT array_agg(unit_key) AS keys, array_agg(value) AS texts FROM (SELECT * FRO
         SELECT unit_key, value, known_at > exposed AS is_after,
           min(least(greatest(greatest(known_at, exposed), '1000-01-01T00:00:00Z'::timestamptz), '9999-01-01T00:00:00Z'::timestamptz) - least(greatest(least(known_at, exposed), '1000-01-01T00:00:00Z'::timestamptz), '9999-01-01T00:00:00Z'::timestamptz)) AS distance
         FROM (
-          SELECT unit_key, exposed, type, (CASE jsonb_typeof(e.properties -> $12::text) WHEN 'number' THEN trim_scale((e.properties -> $12::text)::numeric)::text
-              ELSE e.properties ->> $12::text END) COLLATE "C" AS value, occurred_at AS known_at
+          SELECT unit_key, exposed, type, (CASE jsonb_typeof(e.properties -> $13::text) WHEN 'number' THEN trim_scale((e.properties -> $13::text)::numeric)::text
+              ELSE e.properties ->> $13::text END) COLLATE "C" AS value, occurred_at AS known_at
           FROM (
             SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.type, e.properties
             FROM (SELECT unit_key, since AS occurred_at, since AS received_at, attributes AS properties,
@@ -169,10 +172,11 @@ SELECT array_agg(unit_key) AS keys, array_agg(value) AS texts FROM (SELECT * FRO
                   FROM assignment a
                   LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
                   WHERE a.run_id = $1) s) a
-              WHERE a.exposed_at IS NOT NULL AND a.unit_key = ANY ($13::uuid[]) AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
+              WHERE a.exposed_at IS NOT NULL AND a.unit_key = ANY ($14::uuid[]) AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
             WHERE true
-              AND e.order_id IS NULL AND e.type NOT LIKE '(%' AND e.properties ->> $14::text IS NOT NULL) e
-          WHERE NOT late) e
+              AND e.order_id IS NULL AND e.type NOT LIKE '(%' AND e.properties ->> $15::text IS NOT NULL) e
+          WHERE NOT late AND (CASE jsonb_typeof(e.properties -> $16::text) WHEN 'number' THEN trim_scale((e.properties -> $16::text)::numeric)::text
+              ELSE e.properties ->> $16::text END) COLLATE "C" <> '') e
         GROUP BY 1, 2, 3
       ) seen
       ORDER BY unit_key, is_after, distance, value
@@ -229,15 +233,93 @@ FROM (
             WHEN overruled OR NOT (stands OR comes_off) THEN 'corrected' ELSE 'counts' END AS fate,
             stands AND is_void AS cancelled
           FROM (
+            SELECT unit_key, treatment, exposed, unsigned, id, order_id, items_total, discounts, currency,
+              out_of_range, is_late, placed_at, overruled, stands, comes_off, is_void,
+              CASE WHEN stands THEN coalesce(first_value(CASE WHEN items_total >= 0 AND NOT distrusted AND value IS NOT NULL THEN value END) OVER (
+                  PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late ORDER BY NOT (items_total >= 0 AND NOT distrusted AND value IS NOT NULL), overruled, stands IS NOT TRUE, sequence_at DESC, id), value) ELSE value END AS value,
+              CASE WHEN stands THEN coalesce(first_value(CASE WHEN items_total >= 0 AND NOT distrusted AND value IS NOT NULL THEN digits END) OVER (
+                  PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late ORDER BY NOT (items_total >= 0 AND NOT distrusted AND value IS NOT NULL), overruled, stands IS NOT TRUE, sequence_at DESC, id), digits) ELSE digits END AS digits,
+              CASE WHEN stands THEN coalesce(first_value(CASE WHEN items_total >= 0 AND NOT distrusted AND value IS NOT NULL THEN scale END) OVER (
+                  PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late ORDER BY NOT (items_total >= 0 AND NOT distrusted AND value IS NOT NULL), overruled, stands IS NOT TRUE, sequence_at DESC, id), scale) ELSE scale END AS scale
+            FROM (
+              SELECT *, items_total < 0 AND NOT overruled AND bool_or(stands AND items_total = 0) OVER whole IS NOT TRUE AS comes_off,
+                bool_or(stands AND (items_total = 0 AND (purchases > 1 OR (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OR refunds + items_total <= greatest(0, refunded_discounts + coalesce(discounts, 0)) AND refunds < 0)) OVER whole IS TRUE AS is_void
+              FROM (
+                SELECT *, CASE WHEN first_at <= earliest + $24::interval THEN first_at
+                  ELSE coalesce(earliest, CASE WHEN order_id IS NULL THEN occurred_at END) END AS placed_at,
+                  items_total >= 0 AND 1 = row_number() OVER (
+                    PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late
+                  ORDER BY overruled, items_total >= 0 DESC, items_total = 0 AND (occurred_at = latest OR sequence_at = last_sent) DESC,
+                    occurred_at >= latest - $24::interval DESC, sequence_at DESC, occurred_at DESC, id) AS stands
+                FROM (
+                  SELECT *, count(*) FILTER (WHERE came_first OR NOT overruled) OVER whole AS purchases,
+                    sum(items_total) FILTER (WHERE items_total < 0 AND NOT overruled) OVER same_currency AS refunds,
+                    sum(coalesce(discounts, 0)) FILTER (WHERE items_total < 0 AND NOT overruled) OVER same_currency AS refunded_discounts,
+                    min(occurred_at) FILTER (WHERE items_total >= 0 AND came_first) OVER whole AS first_at,
+                    min(occurred_at) FILTER (WHERE items_total >= 0 AND (came_first OR NOT overruled)) OVER whole AS earliest,
+                    max(occurred_at) FILTER (WHERE items_total >= 0 AND NOT overruled) OVER whole AS latest,
+                    max(sequence_at) FILTER (WHERE items_total >= 0 AND NOT overruled) OVER whole AS last_sent
+                  FROM (
+                    SELECT *, distrusted OR superseded AS overruled
+                    FROM (
+                      SELECT *, (sender > min(coalesce(sender, 1)) FILTER (WHERE items_total >= 0) OVER whole) IS TRUE AS distrusted,
+                        (items_total >= 0 AND sequence_at < max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole
+                          OR items_total > 0 AND occurred_at + $25::interval < max(valid_from) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole AND is_unstamped AND valid_from IS NULL AND substr(id::text, 15, 1) <> '5') IS TRUE AS superseded,
+                        sequence_at = min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole AS sent_first,
+                        sequence_at = coalesce(max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole,
+                          min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole) AS came_first
+                      FROM (SELECT *, late AS is_late FROM (SELECT *, (abs(coalesce(value, 0)) > 1e+19) AS out_of_range FROM (
+                            SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.id, coalesce(e.created_at, e.received_at) AS sequence_at, e.created_at IS NULL AS is_unstamped, e.valid_from,
+                              e.items_total, e.discounts, e.currency, e.order_id, e.sender, e.value, e.value::text::numeric AS digits, 0 AS scale
+                            FROM event e JOIN (
+                              SELECT a.id, a.unit_key, (a.treatment + 32768 * CASE WHEN g.value IS NULL THEN 0 WHEN g.value = $2::text THEN 1 WHEN g.value = $3::text THEN 2 WHEN g.value = $4::text THEN 3 WHEN g.value = $5::text THEN 4 WHEN g.value = $6::text THEN 5 WHEN g.value = $7::text THEN 6 WHEN g.value = $8::text THEN 7 WHEN g.value = $9::text THEN 8 WHEN g.value = $10::text THEN 9 WHEN g.value = $11::text THEN 10 WHEN g.value = $12::text THEN 11 WHEN g.value = $13::text THEN 12 WHEN g.value = $14::text THEN 13 WHEN g.value = $15::text THEN 14 WHEN g.value = $16::text THEN 15 WHEN g.value = $17::text THEN 16 WHEN g.value = $18::text THEN 17 WHEN g.value = $19::text THEN 18 WHEN g.value = $20::text THEN 19 WHEN g.value = $21::text THEN 20 ELSE 20 END)::integer AS treatment,
+                                greatest(a.exposed_at, a.assigned_at) AS exposed
+                              FROM (SELECT *, unit_key AS id FROM (
+                                  SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
+                                  FROM assignment a
+                                  LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
+                                  WHERE a.run_id = $1) s) a JOIN (SELECT * FROM unnest($22::uuid[], $23::text[]) loaded (unit_key, value)) g ON g.unit_key = a.unit_key
+                              WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
+                            WHERE e.type = 'purchase') e) dated) sent
+                      WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)
+                    ) marked) seen
+                  WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late), same_currency AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late, currency)
+                ) timed) ranked
+              WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)) valued) purchase) a WHERE true) act
+      WHERE period IS NOT NULL
+      GROUP BY unit_key, treatment, period, currency) unit) unit
+) unit
+GROUP BY period, treatment, currency, is_capped;
+
+-- $26 = 5m0s, $27 = 999.999ms, $28 = -1m0s
+SELECT coalesce(min(value) FILTER (WHERE floor($2::float8 * (total - 1)) + 1 BETWEEN below + 1 AND upto), 0) AS low, coalesce(min(value) FILTER (WHERE ceil($2::float8 * (total - 1)) + 1 BETWEEN below + 1 AND upto), 0) AS high, coalesce(max(total), 0) AS total FROM (
+  SELECT currency, value, sum(count(*)) OVER ascending - count(*) AS below, sum(count(*)) OVER ascending AS upto,
+    (sum(count(*)) OVER (PARTITION BY currency))::bigint AS total
+  FROM (
+    SELECT unit_key, NULL::text AS currency, value FROM (SELECT unit_key, treatment, sum(value ORDER BY id) AS value FROM (
+        SELECT *, CASE WHEN is_late OR false THEN 'after' WHEN out_of_range THEN 'out of range'
+          WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < exposed + $28::interval THEN 'before'
+          WHEN overruled OR NOT (stands OR comes_off) THEN 'corrected' ELSE 'counts' END AS fate,
+          stands AND is_void AS cancelled
+        FROM (
+          SELECT unit_key, treatment, exposed, unsigned, id, order_id, items_total, discounts, currency,
+            out_of_range, is_late, placed_at, overruled, stands, comes_off, is_void,
+            CASE WHEN stands THEN coalesce(first_value(CASE WHEN items_total >= 0 AND NOT distrusted AND value IS NOT NULL THEN value END) OVER (
+                PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late ORDER BY NOT (items_total >= 0 AND NOT distrusted AND value IS NOT NULL), overruled, stands IS NOT TRUE, sequence_at DESC, id), value) ELSE value END AS value,
+            CASE WHEN stands THEN coalesce(first_value(CASE WHEN items_total >= 0 AND NOT distrusted AND value IS NOT NULL THEN digits END) OVER (
+                PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late ORDER BY NOT (items_total >= 0 AND NOT distrusted AND value IS NOT NULL), overruled, stands IS NOT TRUE, sequence_at DESC, id), digits) ELSE digits END AS digits,
+            CASE WHEN stands THEN coalesce(first_value(CASE WHEN items_total >= 0 AND NOT distrusted AND value IS NOT NULL THEN scale END) OVER (
+                PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late ORDER BY NOT (items_total >= 0 AND NOT distrusted AND value IS NOT NULL), overruled, stands IS NOT TRUE, sequence_at DESC, id), scale) ELSE scale END AS scale
+          FROM (
             SELECT *, items_total < 0 AND NOT overruled AND bool_or(stands AND items_total = 0) OVER whole IS NOT TRUE AS comes_off,
               bool_or(stands AND (items_total = 0 AND (purchases > 1 OR (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OR refunds + items_total <= greatest(0, refunded_discounts + coalesce(discounts, 0)) AND refunds < 0)) OVER whole IS TRUE AS is_void
             FROM (
-              SELECT *, CASE WHEN first_at <= earliest + $24::interval THEN first_at
+              SELECT *, CASE WHEN first_at <= earliest + $26::interval THEN first_at
                 ELSE coalesce(earliest, CASE WHEN order_id IS NULL THEN occurred_at END) END AS placed_at,
                 items_total >= 0 AND 1 = row_number() OVER (
                   PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late
                 ORDER BY overruled, items_total >= 0 DESC, items_total = 0 AND (occurred_at = latest OR sequence_at = last_sent) DESC,
-                  occurred_at >= latest - $24::interval DESC, sequence_at DESC, occurred_at DESC, id) AS stands
+                  occurred_at >= latest - $26::interval DESC, sequence_at DESC, occurred_at DESC, id) AS stands
               FROM (
                 SELECT *, count(*) FILTER (WHERE came_first OR NOT overruled) OVER whole AS purchases,
                   sum(items_total) FILTER (WHERE items_total < 0 AND NOT overruled) OVER same_currency AS refunds,
@@ -251,7 +333,7 @@ FROM (
                   FROM (
                     SELECT *, (sender > min(coalesce(sender, 1)) FILTER (WHERE items_total >= 0) OVER whole) IS TRUE AS distrusted,
                       (items_total >= 0 AND sequence_at < max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole
-                        OR items_total > 0 AND occurred_at + $25::interval < max(valid_from) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole AND is_unstamped AND valid_from IS NULL AND substr(id::text, 15, 1) <> '5') IS TRUE AS superseded,
+                        OR items_total > 0 AND occurred_at + $27::interval < max(valid_from) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole AND is_unstamped AND valid_from IS NULL AND substr(id::text, 15, 1) <> '5') IS TRUE AS superseded,
                       sequence_at = min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole AS sent_first,
                       sequence_at = coalesce(max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole,
                         min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole) AS came_first
@@ -259,80 +341,23 @@ FROM (
                           SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.id, coalesce(e.created_at, e.received_at) AS sequence_at, e.created_at IS NULL AS is_unstamped, e.valid_from,
                             e.items_total, e.discounts, e.currency, e.order_id, e.sender, e.value, e.value::text::numeric AS digits, 0 AS scale
                           FROM event e JOIN (
-                            SELECT a.id, a.unit_key, (a.treatment + 32768 * CASE WHEN g.value IS NULL THEN 0 WHEN g.value = $2::text THEN 1 WHEN g.value = $3::text THEN 2 WHEN g.value = $4::text THEN 3 WHEN g.value = $5::text THEN 4 WHEN g.value = $6::text THEN 5 WHEN g.value = $7::text THEN 6 WHEN g.value = $8::text THEN 7 WHEN g.value = $9::text THEN 8 WHEN g.value = $10::text THEN 9 WHEN g.value = $11::text THEN 10 WHEN g.value = $12::text THEN 11 WHEN g.value = $13::text THEN 12 WHEN g.value = $14::text THEN 13 WHEN g.value = $15::text THEN 14 WHEN g.value = $16::text THEN 15 WHEN g.value = $17::text THEN 16 WHEN g.value = $18::text THEN 17 WHEN g.value = $19::text THEN 18 WHEN g.value = $20::text THEN 19 WHEN g.value = $21::text THEN 20 ELSE 20 END)::integer AS treatment,
+                            SELECT a.id, a.unit_key, (a.treatment + 32768 * CASE WHEN g.value IS NULL THEN 0 WHEN g.value = $4::text THEN 1 WHEN g.value = $5::text THEN 2 WHEN g.value = $6::text THEN 3 WHEN g.value = $7::text THEN 4 WHEN g.value = $8::text THEN 5 WHEN g.value = $9::text THEN 6 WHEN g.value = $10::text THEN 7 WHEN g.value = $11::text THEN 8 WHEN g.value = $12::text THEN 9 WHEN g.value = $13::text THEN 10 WHEN g.value = $14::text THEN 11 WHEN g.value = $15::text THEN 12 WHEN g.value = $16::text THEN 13 WHEN g.value = $17::text THEN 14 WHEN g.value = $18::text THEN 15 WHEN g.value = $19::text THEN 16 WHEN g.value = $20::text THEN 17 WHEN g.value = $21::text THEN 18 WHEN g.value = $22::text THEN 19 WHEN g.value = $23::text THEN 20 ELSE 20 END)::integer AS treatment,
                               greatest(a.exposed_at, a.assigned_at) AS exposed
                             FROM (SELECT *, unit_key AS id FROM (
                                 SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
                                 FROM assignment a
                                 LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
-                                WHERE a.run_id = $1) s) a JOIN (SELECT * FROM unnest($22::uuid[], $23::text[]) loaded (unit_key, value)) g ON g.unit_key = a.unit_key
+                                WHERE a.run_id = $1) s) a JOIN (SELECT * FROM unnest($24::uuid[], $25::text[]) loaded (unit_key, value)) g ON g.unit_key = a.unit_key
                             WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
                           WHERE e.type = 'purchase') e) dated) sent
                     WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)
                   ) marked) seen
                 WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late), same_currency AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late, currency)
               ) timed) ranked
-            WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)) purchase) a WHERE true) act
-      WHERE period IS NOT NULL
-      GROUP BY unit_key, treatment, period, currency) unit) unit
-) unit
-GROUP BY period, treatment, currency, is_capped;
-
--- $26 = 5m0s, $27 = 999.999ms, $28 = -1m0s
-SELECT coalesce(min(value) FILTER (WHERE floor($2::float8 * (total - 1)) + 1 BETWEEN below + 1 AND upto), 0) AS low, coalesce(min(value) FILTER (WHERE ceil($2::float8 * (total - 1)) + 1 BETWEEN below + 1 AND upto), 0) AS high, coalesce(max(total), 0) AS total FROM (
-  SELECT currency, value, sum(count(*)) OVER ascending - count(*) AS below, sum(count(*)) OVER ascending AS upto,
-    (sum(count(*)) OVER (PARTITION BY currency))::bigint AS total
-  FROM (
-    SELECT unit_key, NULL::text AS currency, value FROM (SELECT unit_key, treatment, value AS value FROM (
-        SELECT *, CASE WHEN is_late OR false THEN 'after' WHEN out_of_range THEN 'out of range'
-          WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < exposed + $28::interval THEN 'before'
-          WHEN overruled OR NOT (stands OR comes_off) THEN 'corrected' ELSE 'counts' END AS fate,
-          stands AND is_void AS cancelled
-        FROM (
-          SELECT *, items_total < 0 AND NOT overruled AND bool_or(stands AND items_total = 0) OVER whole IS NOT TRUE AS comes_off,
-            bool_or(stands AND (items_total = 0 AND (purchases > 1 OR (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OR refunds + items_total <= greatest(0, refunded_discounts + coalesce(discounts, 0)) AND refunds < 0)) OVER whole IS TRUE AS is_void
-          FROM (
-            SELECT *, CASE WHEN first_at <= earliest + $26::interval THEN first_at
-              ELSE coalesce(earliest, CASE WHEN order_id IS NULL THEN occurred_at END) END AS placed_at,
-              items_total >= 0 AND 1 = row_number() OVER (
-                PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late
-              ORDER BY overruled, items_total >= 0 DESC, items_total = 0 AND (occurred_at = latest OR sequence_at = last_sent) DESC,
-                occurred_at >= latest - $26::interval DESC, sequence_at DESC, occurred_at DESC, id) AS stands
-            FROM (
-              SELECT *, count(*) FILTER (WHERE came_first OR NOT overruled) OVER whole AS purchases,
-                sum(items_total) FILTER (WHERE items_total < 0 AND NOT overruled) OVER same_currency AS refunds,
-                sum(coalesce(discounts, 0)) FILTER (WHERE items_total < 0 AND NOT overruled) OVER same_currency AS refunded_discounts,
-                min(occurred_at) FILTER (WHERE items_total >= 0 AND came_first) OVER whole AS first_at,
-                min(occurred_at) FILTER (WHERE items_total >= 0 AND (came_first OR NOT overruled)) OVER whole AS earliest,
-                max(occurred_at) FILTER (WHERE items_total >= 0 AND NOT overruled) OVER whole AS latest,
-                max(sequence_at) FILTER (WHERE items_total >= 0 AND NOT overruled) OVER whole AS last_sent
-              FROM (
-                SELECT *, distrusted OR superseded AS overruled
-                FROM (
-                  SELECT *, (sender > min(coalesce(sender, 1)) FILTER (WHERE items_total >= 0) OVER whole) IS TRUE AS distrusted,
-                    (items_total >= 0 AND sequence_at < max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole
-                      OR items_total > 0 AND occurred_at + $27::interval < max(valid_from) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole AND is_unstamped AND valid_from IS NULL AND substr(id::text, 15, 1) <> '5') IS TRUE AS superseded,
-                    sequence_at = min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole AS sent_first,
-                    sequence_at = coalesce(max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole,
-                      min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole) AS came_first
-                  FROM (SELECT *, late AS is_late FROM (SELECT *, (abs(coalesce(value, 0)) > 1e+19) AS out_of_range FROM (
-                        SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.id, coalesce(e.created_at, e.received_at) AS sequence_at, e.created_at IS NULL AS is_unstamped, e.valid_from,
-                          e.items_total, e.discounts, e.currency, e.order_id, e.sender, e.value, e.value::text::numeric AS digits, 0 AS scale
-                        FROM event e JOIN (
-                          SELECT a.id, a.unit_key, (a.treatment + 32768 * CASE WHEN g.value IS NULL THEN 0 WHEN g.value = $4::text THEN 1 WHEN g.value = $5::text THEN 2 WHEN g.value = $6::text THEN 3 WHEN g.value = $7::text THEN 4 WHEN g.value = $8::text THEN 5 WHEN g.value = $9::text THEN 6 WHEN g.value = $10::text THEN 7 WHEN g.value = $11::text THEN 8 WHEN g.value = $12::text THEN 9 WHEN g.value = $13::text THEN 10 WHEN g.value = $14::text THEN 11 WHEN g.value = $15::text THEN 12 WHEN g.value = $16::text THEN 13 WHEN g.value = $17::text THEN 14 WHEN g.value = $18::text THEN 15 WHEN g.value = $19::text THEN 16 WHEN g.value = $20::text THEN 17 WHEN g.value = $21::text THEN 18 WHEN g.value = $22::text THEN 19 WHEN g.value = $23::text THEN 20 ELSE 20 END)::integer AS treatment,
-                            greatest(a.exposed_at, a.assigned_at) AS exposed
-                          FROM (SELECT *, unit_key AS id FROM (
-                              SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
-                              FROM assignment a
-                              LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
-                              WHERE a.run_id = $1) s) a JOIN (SELECT * FROM unnest($24::uuid[], $25::text[]) loaded (unit_key, value)) g ON g.unit_key = a.unit_key
-                          WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
-                        WHERE e.type = 'purchase') e) dated) sent
-                  WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)
-                ) marked) seen
-              WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late), same_currency AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late, currency)
-            ) timed) ranked
-          WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)) purchase) act WHERE fate = 'counts' AND NOT is_void AND value IS NOT NULL) counted
+            WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)) valued) purchase) act
+      WHERE fate = 'counts' AND NOT is_void AND value IS NOT NULL
+      GROUP BY treatment, unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END
+        HAVING bool_or(stands)) counted
     WHERE treatment % 32768 = $3::smallint) unranked
   GROUP BY currency, value
   WINDOW ascending AS (PARTITION BY currency ORDER BY value)) ranked;
@@ -342,67 +367,79 @@ SELECT coalesce(min(value) FILTER (WHERE floor($2::float8 * (total - 1)) + 1 BET
   SELECT currency, value, sum(count(*)) OVER ascending - count(*) AS below, sum(count(*)) OVER ascending AS upto,
     (sum(count(*)) OVER (PARTITION BY currency))::bigint AS total
   FROM (
-    SELECT unit_key, NULL::text AS currency, value FROM (SELECT unit_key, treatment, value AS value FROM (
+    SELECT unit_key, NULL::text AS currency, value FROM (SELECT unit_key, treatment, sum(value ORDER BY id) AS value FROM (
         SELECT *, CASE WHEN is_late OR false THEN 'after' WHEN out_of_range THEN 'out of range'
           WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < exposed + $29::interval THEN 'before'
           WHEN overruled OR NOT (stands OR comes_off) THEN 'corrected' ELSE 'counts' END AS fate,
           stands AND is_void AS cancelled
         FROM (
-          SELECT *, items_total < 0 AND NOT overruled AND bool_or(stands AND items_total = 0) OVER whole IS NOT TRUE AS comes_off,
-            bool_or(stands AND (items_total = 0 AND (purchases > 1 OR (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OR refunds + items_total <= greatest(0, refunded_discounts + coalesce(discounts, 0)) AND refunds < 0)) OVER whole IS TRUE AS is_void
+          SELECT unit_key, treatment, exposed, unsigned, id, order_id, items_total, discounts, currency,
+            out_of_range, is_late, placed_at, overruled, stands, comes_off, is_void,
+            CASE WHEN stands THEN coalesce(first_value(CASE WHEN items_total >= 0 AND NOT distrusted AND value IS NOT NULL THEN value END) OVER (
+                PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late ORDER BY NOT (items_total >= 0 AND NOT distrusted AND value IS NOT NULL), overruled, stands IS NOT TRUE, sequence_at DESC, id), value) ELSE value END AS value,
+            CASE WHEN stands THEN coalesce(first_value(CASE WHEN items_total >= 0 AND NOT distrusted AND value IS NOT NULL THEN digits END) OVER (
+                PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late ORDER BY NOT (items_total >= 0 AND NOT distrusted AND value IS NOT NULL), overruled, stands IS NOT TRUE, sequence_at DESC, id), digits) ELSE digits END AS digits,
+            CASE WHEN stands THEN coalesce(first_value(CASE WHEN items_total >= 0 AND NOT distrusted AND value IS NOT NULL THEN scale END) OVER (
+                PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late ORDER BY NOT (items_total >= 0 AND NOT distrusted AND value IS NOT NULL), overruled, stands IS NOT TRUE, sequence_at DESC, id), scale) ELSE scale END AS scale
           FROM (
-            SELECT *, CASE WHEN first_at <= earliest + $27::interval THEN first_at
-              ELSE coalesce(earliest, CASE WHEN order_id IS NULL THEN occurred_at END) END AS placed_at,
-              items_total >= 0 AND 1 = row_number() OVER (
-                PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late
-              ORDER BY overruled, items_total >= 0 DESC, items_total = 0 AND (occurred_at = latest OR sequence_at = last_sent) DESC,
-                occurred_at >= latest - $27::interval DESC, sequence_at DESC, occurred_at DESC, id) AS stands
+            SELECT *, items_total < 0 AND NOT overruled AND bool_or(stands AND items_total = 0) OVER whole IS NOT TRUE AS comes_off,
+              bool_or(stands AND (items_total = 0 AND (purchases > 1 OR (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OR refunds + items_total <= greatest(0, refunded_discounts + coalesce(discounts, 0)) AND refunds < 0)) OVER whole IS TRUE AS is_void
             FROM (
-              SELECT *, count(*) FILTER (WHERE came_first OR NOT overruled) OVER whole AS purchases,
-                sum(items_total) FILTER (WHERE items_total < 0 AND NOT overruled) OVER same_currency AS refunds,
-                sum(coalesce(discounts, 0)) FILTER (WHERE items_total < 0 AND NOT overruled) OVER same_currency AS refunded_discounts,
-                min(occurred_at) FILTER (WHERE items_total >= 0 AND came_first) OVER whole AS first_at,
-                min(occurred_at) FILTER (WHERE items_total >= 0 AND (came_first OR NOT overruled)) OVER whole AS earliest,
-                max(occurred_at) FILTER (WHERE items_total >= 0 AND NOT overruled) OVER whole AS latest,
-                max(sequence_at) FILTER (WHERE items_total >= 0 AND NOT overruled) OVER whole AS last_sent
+              SELECT *, CASE WHEN first_at <= earliest + $27::interval THEN first_at
+                ELSE coalesce(earliest, CASE WHEN order_id IS NULL THEN occurred_at END) END AS placed_at,
+                items_total >= 0 AND 1 = row_number() OVER (
+                  PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late
+                ORDER BY overruled, items_total >= 0 DESC, items_total = 0 AND (occurred_at = latest OR sequence_at = last_sent) DESC,
+                  occurred_at >= latest - $27::interval DESC, sequence_at DESC, occurred_at DESC, id) AS stands
               FROM (
-                SELECT *, distrusted OR superseded AS overruled
+                SELECT *, count(*) FILTER (WHERE came_first OR NOT overruled) OVER whole AS purchases,
+                  sum(items_total) FILTER (WHERE items_total < 0 AND NOT overruled) OVER same_currency AS refunds,
+                  sum(coalesce(discounts, 0)) FILTER (WHERE items_total < 0 AND NOT overruled) OVER same_currency AS refunded_discounts,
+                  min(occurred_at) FILTER (WHERE items_total >= 0 AND came_first) OVER whole AS first_at,
+                  min(occurred_at) FILTER (WHERE items_total >= 0 AND (came_first OR NOT overruled)) OVER whole AS earliest,
+                  max(occurred_at) FILTER (WHERE items_total >= 0 AND NOT overruled) OVER whole AS latest,
+                  max(sequence_at) FILTER (WHERE items_total >= 0 AND NOT overruled) OVER whole AS last_sent
                 FROM (
-                  SELECT *, (sender > min(coalesce(sender, 1)) FILTER (WHERE items_total >= 0) OVER whole) IS TRUE AS distrusted,
-                    (items_total >= 0 AND sequence_at < max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole
-                      OR items_total > 0 AND occurred_at + $28::interval < max(valid_from) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole AND is_unstamped AND valid_from IS NULL AND substr(id::text, 15, 1) <> '5') IS TRUE AS superseded,
-                    sequence_at = min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole AS sent_first,
-                    sequence_at = coalesce(max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole,
-                      min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole) AS came_first
-                  FROM (SELECT *, late AS is_late FROM (SELECT *, (abs(coalesce(value, 0)) > 1e+19) AS out_of_range FROM (
-                        SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.id, coalesce(e.created_at, e.received_at) AS sequence_at, e.created_at IS NULL AS is_unstamped, e.valid_from,
-                          e.items_total, e.discounts, e.currency, e.order_id, e.sender, e.value, e.value::text::numeric AS digits, 0 AS scale
-                        FROM event e JOIN (
-                          SELECT a.id, a.unit_key, (a.treatment + 32768 * CASE WHEN g.value IS NULL THEN 0 WHEN g.value = $5::text THEN 1 WHEN g.value = $6::text THEN 2 WHEN g.value = $7::text THEN 3 WHEN g.value = $8::text THEN 4 WHEN g.value = $9::text THEN 5 WHEN g.value = $10::text THEN 6 WHEN g.value = $11::text THEN 7 WHEN g.value = $12::text THEN 8 WHEN g.value = $13::text THEN 9 WHEN g.value = $14::text THEN 10 WHEN g.value = $15::text THEN 11 WHEN g.value = $16::text THEN 12 WHEN g.value = $17::text THEN 13 WHEN g.value = $18::text THEN 14 WHEN g.value = $19::text THEN 15 WHEN g.value = $20::text THEN 16 WHEN g.value = $21::text THEN 17 WHEN g.value = $22::text THEN 18 WHEN g.value = $23::text THEN 19 WHEN g.value = $24::text THEN 20 ELSE 20 END)::integer AS treatment,
-                            greatest(a.exposed_at, a.assigned_at) AS exposed
-                          FROM (SELECT *, unit_key AS id FROM (
-                              SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
-                              FROM assignment a
-                              LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
-                              WHERE a.run_id = $1) s) a JOIN (SELECT * FROM unnest($25::uuid[], $26::text[]) loaded (unit_key, value)) g ON g.unit_key = a.unit_key
-                          WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
-                        WHERE e.type = 'purchase') e) dated) sent
-                  WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)
-                ) marked) seen
-              WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late), same_currency AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late, currency)
-            ) timed) ranked
-          WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)) purchase) act WHERE fate = 'counts' AND NOT is_void AND value IS NOT NULL) counted
+                  SELECT *, distrusted OR superseded AS overruled
+                  FROM (
+                    SELECT *, (sender > min(coalesce(sender, 1)) FILTER (WHERE items_total >= 0) OVER whole) IS TRUE AS distrusted,
+                      (items_total >= 0 AND sequence_at < max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole
+                        OR items_total > 0 AND occurred_at + $28::interval < max(valid_from) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole AND is_unstamped AND valid_from IS NULL AND substr(id::text, 15, 1) <> '5') IS TRUE AS superseded,
+                      sequence_at = min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole AS sent_first,
+                      sequence_at = coalesce(max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole,
+                        min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole) AS came_first
+                    FROM (SELECT *, late AS is_late FROM (SELECT *, (abs(coalesce(value, 0)) > 1e+19) AS out_of_range FROM (
+                          SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.id, coalesce(e.created_at, e.received_at) AS sequence_at, e.created_at IS NULL AS is_unstamped, e.valid_from,
+                            e.items_total, e.discounts, e.currency, e.order_id, e.sender, e.value, e.value::text::numeric AS digits, 0 AS scale
+                          FROM event e JOIN (
+                            SELECT a.id, a.unit_key, (a.treatment + 32768 * CASE WHEN g.value IS NULL THEN 0 WHEN g.value = $5::text THEN 1 WHEN g.value = $6::text THEN 2 WHEN g.value = $7::text THEN 3 WHEN g.value = $8::text THEN 4 WHEN g.value = $9::text THEN 5 WHEN g.value = $10::text THEN 6 WHEN g.value = $11::text THEN 7 WHEN g.value = $12::text THEN 8 WHEN g.value = $13::text THEN 9 WHEN g.value = $14::text THEN 10 WHEN g.value = $15::text THEN 11 WHEN g.value = $16::text THEN 12 WHEN g.value = $17::text THEN 13 WHEN g.value = $18::text THEN 14 WHEN g.value = $19::text THEN 15 WHEN g.value = $20::text THEN 16 WHEN g.value = $21::text THEN 17 WHEN g.value = $22::text THEN 18 WHEN g.value = $23::text THEN 19 WHEN g.value = $24::text THEN 20 ELSE 20 END)::integer AS treatment,
+                              greatest(a.exposed_at, a.assigned_at) AS exposed
+                            FROM (SELECT *, unit_key AS id FROM (
+                                SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
+                                FROM assignment a
+                                LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
+                                WHERE a.run_id = $1) s) a JOIN (SELECT * FROM unnest($25::uuid[], $26::text[]) loaded (unit_key, value)) g ON g.unit_key = a.unit_key
+                            WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
+                          WHERE e.type = 'purchase') e) dated) sent
+                    WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)
+                  ) marked) seen
+                WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late), same_currency AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late, currency)
+              ) timed) ranked
+            WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)) valued) purchase) act
+      WHERE fate = 'counts' AND NOT is_void AND value IS NOT NULL
+      GROUP BY treatment, unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END
+        HAVING bool_or(stands)) counted
     WHERE treatment % 32768 = $3::smallint AND treatment - $4::integer BETWEEN 0 AND 32767) unranked
   GROUP BY currency, value
   WINDOW ascending AS (PARTITION BY currency ORDER BY value)) ranked;
 
--- $3 = 1m0s, $4 = city, $6 = city, $7 = city, $8 = city, $9 = 999.999ms, $10 = 1ms, $12 = 1µs, $14 = 1m0s, $15 = city, $17 = city
+-- $3 = 1m0s, $4 = city, $6 = city, $7 = city, $8 = city, $9 = city, $10 = 999.999ms, $11 = 1ms, $13 = 1µs, $15 = 1m0s, $16 = city, $18 = city, $19 = city
 SELECT count(*) AS units, count(value) AS known, count(*) FILTER (WHERE value) AS after_exposure
 FROM (SELECT coalesce(source0_0.value, source0_1.value) AS value FROM (SELECT a.unit_key FROM (
       SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
       FROM assignment a
       LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
-      WHERE a.run_id = $1) a WHERE a.exposed_at IS NOT NULL AND a.unit_key < $18::uuid AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) unit
+      WHERE a.run_id = $1) a WHERE a.exposed_at IS NOT NULL AND a.unit_key < $20::uuid AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) unit
   LEFT JOIN (
     SELECT unit_key, bool_and(known_at > exposed OR type = ANY ($2::text[]) AND known_at >= exposed - $3::interval) AS value
     FROM (
@@ -421,18 +458,19 @@ FROM (SELECT coalesce(source0_0.value, source0_1.value) AS value FROM (SELECT a.
           WHERE a.exposed_at IS NOT NULL AND a.unit_key < $5::uuid AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
         WHERE true
           AND e.order_id IS NULL AND e.type NOT LIKE '(%' AND e.properties ->> $6::text IS NOT NULL) e
-      WHERE NOT late UNION ALL
+      WHERE NOT late AND (CASE jsonb_typeof(e.properties -> $7::text) WHEN 'number' THEN trim_scale((e.properties -> $7::text)::numeric)::text
+          ELSE e.properties ->> $7::text END) COLLATE "C" <> '' UNION ALL
       SELECT unit_key, exposed, 'purchase' AS type, value, known_at
       FROM (
         SELECT *, min(valid_from) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER sent_later AS replaced_from
         FROM (
           SELECT *, CASE WHEN items_total >= 0 AND valid_from IS NULL
-            AND sequence_at > min(sequence_at) FILTER (WHERE (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER (alike ORDER BY occurred_at RANGE BETWEEN $9::interval PRECEDING AND $9::interval FOLLOWING)
-            AND sequence_at > min(sequence_at) FILTER (WHERE (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER alike + $10::interval THEN sequence_at ELSE coalesce(valid_from, occurred_at) END AS known_at
+            AND sequence_at > min(sequence_at) FILTER (WHERE (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER (alike ORDER BY occurred_at RANGE BETWEEN $10::interval PRECEDING AND $10::interval FOLLOWING)
+            AND sequence_at > min(sequence_at) FILTER (WHERE (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER alike + $11::interval THEN sequence_at ELSE coalesce(valid_from, occurred_at) END AS known_at
           FROM (
             SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, false AS out_of_range, e.id, coalesce(e.created_at, e.received_at) AS sequence_at, e.created_at IS NULL AS is_unstamped, e.valid_from,
-              e.items_total, e.discounts, e.currency, e.order_id, e.sender, CASE WHEN e.properties ->> $7::text IS NOT NULL THEN (CASE jsonb_typeof(e.properties -> $8::text) WHEN 'number' THEN trim_scale((e.properties -> $8::text)::numeric)::text
-                ELSE e.properties ->> $8::text END) COLLATE "C" END AS value
+              e.items_total, e.discounts, e.currency, e.order_id, e.sender, CASE WHEN e.properties ->> $8::text IS NOT NULL THEN (CASE jsonb_typeof(e.properties -> $9::text) WHEN 'number' THEN trim_scale((e.properties -> $9::text)::numeric)::text
+                ELSE e.properties ->> $9::text END) COLLATE "C" END AS value
             FROM event e JOIN (
               SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
                 greatest(a.exposed_at, a.assigned_at) AS exposed
@@ -441,21 +479,21 @@ FROM (SELECT coalesce(source0_0.value, source0_1.value) AS value FROM (SELECT a.
                   FROM assignment a
                   LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
                   WHERE a.run_id = $1) s) a
-              WHERE a.exposed_at IS NOT NULL AND a.unit_key < $11::uuid AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
+              WHERE a.exposed_at IS NOT NULL AND a.unit_key < $12::uuid AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
             WHERE e.type = 'purchase' AND e.order_id IS NOT NULL) purchase
           WINDOW alike AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, items_total >= 0, coalesce(sender, 1))) dated
-        WHERE value IS NOT NULL AND NOT late AND NOT (false)
+        WHERE value <> '' AND NOT late AND NOT (false)
         WINDOW sent_later AS (
-            PARTITION BY unit_key, order_id ORDER BY sequence_at RANGE BETWEEN $12::interval FOLLOWING AND UNBOUNDED FOLLOWING)
+            PARTITION BY unit_key, order_id ORDER BY sequence_at RANGE BETWEEN $13::interval FOLLOWING AND UNBOUNDED FOLLOWING)
       ) told
       WHERE (replaced_from <= known_at) IS NOT TRUE) seen
     GROUP BY unit_key
   ) source0_0 USING (unit_key)
   LEFT JOIN (
-    SELECT unit_key, bool_and(known_at > exposed OR type = ANY ($13::text[]) AND known_at >= exposed - $14::interval) AS value
+    SELECT unit_key, bool_and(known_at > exposed OR type = ANY ($14::text[]) AND known_at >= exposed - $15::interval) AS value
     FROM (
-      SELECT unit_key, exposed, type, (CASE jsonb_typeof(e.properties -> $15::text) WHEN 'number' THEN trim_scale((e.properties -> $15::text)::numeric)::text
-          ELSE e.properties ->> $15::text END) COLLATE "C" AS value, occurred_at AS known_at
+      SELECT unit_key, exposed, type, (CASE jsonb_typeof(e.properties -> $16::text) WHEN 'number' THEN trim_scale((e.properties -> $16::text)::numeric)::text
+          ELSE e.properties ->> $16::text END) COLLATE "C" AS value, occurred_at AS known_at
       FROM (
         SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.type, e.properties
         FROM (SELECT unit_key, since AS occurred_at, since AS received_at, attributes AS properties,
@@ -467,9 +505,10 @@ FROM (SELECT coalesce(source0_0.value, source0_1.value) AS value FROM (SELECT a.
               FROM assignment a
               LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
               WHERE a.run_id = $1) s) a
-          WHERE a.exposed_at IS NOT NULL AND a.unit_key < $16::uuid AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
+          WHERE a.exposed_at IS NOT NULL AND a.unit_key < $17::uuid AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
         WHERE true
-          AND e.order_id IS NULL AND e.type NOT LIKE '(%' AND e.properties ->> $17::text IS NOT NULL) e
-      WHERE NOT late) seen
+          AND e.order_id IS NULL AND e.type NOT LIKE '(%' AND e.properties ->> $18::text IS NOT NULL) e
+      WHERE NOT late AND (CASE jsonb_typeof(e.properties -> $19::text) WHEN 'number' THEN trim_scale((e.properties -> $19::text)::numeric)::text
+          ELSE e.properties ->> $19::text END) COLLATE "C" <> '') seen
     GROUP BY unit_key
   ) source0_1 USING (unit_key)) timing;

@@ -1,5 +1,5 @@
--- $2 = device, $3 = device, $4 = device, $5 = device, $6 = device, $7 = device, $8 = 999.999ms, $9 = 1ms, $10 = 1µs, $12 = -24h0m0s, $13 = new
-SELECT array_agg(unit_key) AS keys, array_agg(value) AS texts FROM (SELECT * FROM (SELECT unit_key, coalesce(coalesce(source0_0.value, source0_1.value), $11::text) || $14::text || coalesce(coalesce(source1_0.value), $13::text) AS value FROM (SELECT a.unit_key FROM (
+-- $2 = device, $3 = device, $4 = device, $5 = device, $6 = device, $7 = device, $8 = device, $9 = device, $10 = 999.999ms, $11 = 1ms, $12 = 1µs, $14 = -24h0m0s, $15 = new
+SELECT array_agg(unit_key) AS keys, array_agg(value) AS texts FROM (SELECT * FROM (SELECT unit_key, coalesce(coalesce(source0_0.value, source0_1.value), $13::text) || $16::text || coalesce(coalesce(source1_0.value), $15::text) AS value FROM (SELECT a.unit_key FROM (
         SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
         FROM assignment a
         LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
@@ -16,7 +16,8 @@ SELECT array_agg(unit_key) AS keys, array_agg(value) AS texts FROM (SELECT * FRO
             LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
             WHERE a.run_id = $1) s) a
         WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
-      WHERE e.assigned_at <= a.exposed AND e.properties ->> $3::text IS NOT NULL
+      WHERE e.assigned_at <= a.exposed AND e.properties ->> $3::text IS NOT NULL AND (CASE jsonb_typeof(e.properties -> $4::text) WHEN 'number' THEN trim_scale((e.properties -> $4::text)::numeric)::text
+          ELSE e.properties ->> $4::text END) COLLATE "C" <> ''
     ) source0_0 USING (unit_key)
     LEFT JOIN (
       SELECT DISTINCT ON (unit_key) unit_key, value
@@ -24,8 +25,8 @@ SELECT array_agg(unit_key) AS keys, array_agg(value) AS texts FROM (SELECT * FRO
         SELECT unit_key, value, known_at > exposed AS is_after,
           min(least(greatest(greatest(known_at, exposed), '1000-01-01T00:00:00Z'::timestamptz), '9999-01-01T00:00:00Z'::timestamptz) - least(greatest(least(known_at, exposed), '1000-01-01T00:00:00Z'::timestamptz), '9999-01-01T00:00:00Z'::timestamptz)) AS distance
         FROM (
-          SELECT unit_key, exposed, type, (CASE jsonb_typeof(e.properties -> $4::text) WHEN 'number' THEN trim_scale((e.properties -> $4::text)::numeric)::text
-              ELSE e.properties ->> $4::text END) COLLATE "C" AS value, occurred_at AS known_at
+          SELECT unit_key, exposed, type, (CASE jsonb_typeof(e.properties -> $5::text) WHEN 'number' THEN trim_scale((e.properties -> $5::text)::numeric)::text
+              ELSE e.properties ->> $5::text END) COLLATE "C" AS value, occurred_at AS known_at
           FROM (
             SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.type, e.properties
             FROM event e JOIN (
@@ -38,19 +39,20 @@ SELECT array_agg(unit_key) AS keys, array_agg(value) AS texts FROM (SELECT * FRO
                   WHERE a.run_id = $1) s) a
               WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
             WHERE true
-              AND e.order_id IS NULL AND e.type NOT LIKE '(%' AND e.properties ->> $5::text IS NOT NULL) e
-          WHERE NOT late UNION ALL
+              AND e.order_id IS NULL AND e.type NOT LIKE '(%' AND e.properties ->> $6::text IS NOT NULL) e
+          WHERE NOT late AND (CASE jsonb_typeof(e.properties -> $7::text) WHEN 'number' THEN trim_scale((e.properties -> $7::text)::numeric)::text
+              ELSE e.properties ->> $7::text END) COLLATE "C" <> '' UNION ALL
           SELECT unit_key, exposed, 'purchase' AS type, value, known_at
           FROM (
             SELECT *, min(valid_from) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER sent_later AS replaced_from
             FROM (
               SELECT *, CASE WHEN items_total >= 0 AND valid_from IS NULL
-                AND sequence_at > min(sequence_at) FILTER (WHERE (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER (alike ORDER BY occurred_at RANGE BETWEEN $8::interval PRECEDING AND $8::interval FOLLOWING)
-                AND sequence_at > min(sequence_at) FILTER (WHERE (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER alike + $9::interval THEN sequence_at ELSE coalesce(valid_from, occurred_at) END AS known_at
+                AND sequence_at > min(sequence_at) FILTER (WHERE (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER (alike ORDER BY occurred_at RANGE BETWEEN $10::interval PRECEDING AND $10::interval FOLLOWING)
+                AND sequence_at > min(sequence_at) FILTER (WHERE (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER alike + $11::interval THEN sequence_at ELSE coalesce(valid_from, occurred_at) END AS known_at
               FROM (
                 SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, false AS out_of_range, e.id, coalesce(e.created_at, e.received_at) AS sequence_at, e.created_at IS NULL AS is_unstamped, e.valid_from,
-                  e.items_total, e.discounts, e.currency, e.order_id, e.sender, CASE WHEN e.properties ->> $6::text IS NOT NULL THEN (CASE jsonb_typeof(e.properties -> $7::text) WHEN 'number' THEN trim_scale((e.properties -> $7::text)::numeric)::text
-                    ELSE e.properties ->> $7::text END) COLLATE "C" END AS value
+                  e.items_total, e.discounts, e.currency, e.order_id, e.sender, CASE WHEN e.properties ->> $8::text IS NOT NULL THEN (CASE jsonb_typeof(e.properties -> $9::text) WHEN 'number' THEN trim_scale((e.properties -> $9::text)::numeric)::text
+                    ELSE e.properties ->> $9::text END) COLLATE "C" END AS value
                 FROM event e JOIN (
                   SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
                     greatest(a.exposed_at, a.assigned_at) AS exposed
@@ -62,9 +64,9 @@ SELECT array_agg(unit_key) AS keys, array_agg(value) AS texts FROM (SELECT * FRO
                   WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
                 WHERE e.type = 'purchase' AND e.order_id IS NOT NULL) purchase
               WINDOW alike AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, items_total >= 0, coalesce(sender, 1))) dated
-            WHERE value IS NOT NULL AND NOT late AND NOT (false)
+            WHERE value <> '' AND NOT late AND NOT (false)
             WINDOW sent_later AS (
-                PARTITION BY unit_key, order_id ORDER BY sequence_at RANGE BETWEEN $10::interval FOLLOWING AND UNBOUNDED FOLLOWING)
+                PARTITION BY unit_key, order_id ORDER BY sequence_at RANGE BETWEEN $12::interval FOLLOWING AND UNBOUNDED FOLLOWING)
           ) told
           WHERE (replaced_from <= known_at) IS NOT TRUE) e
         GROUP BY 1, 2, 3
@@ -84,11 +86,11 @@ SELECT array_agg(unit_key) AS keys, array_agg(value) AS texts FROM (SELECT * FRO
               WHERE a.run_id = $1) s) a
           WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
         WHERE true
-          AND e.type NOT LIKE '(%' AND coalesce(e.valid_from, e.occurred_at) < a.exposed + $12::interval) earlier
+          AND e.type NOT LIKE '(%' AND coalesce(e.valid_from, e.occurred_at) < a.exposed + $14::interval) earlier
     ) source1_0 USING (unit_key)) g LIMIT 2000000) listed;
 
--- $2 = device, $3 = device, $4 = device, $5 = device, $6 = device, $7 = device, $8 = 999.999ms, $9 = 1ms, $10 = 1µs
-SELECT count(*) FILTER (WHERE value <> '') AS known, count(*) AS units FROM (SELECT unit_key, coalesce(coalesce(source0_0.value, source0_1.value), $11::text) AS value FROM (SELECT a.unit_key FROM (
+-- $2 = device, $3 = device, $4 = device, $5 = device, $6 = device, $7 = device, $8 = device, $9 = device, $10 = 999.999ms, $11 = 1ms, $12 = 1µs
+SELECT count(*) FILTER (WHERE value <> '') AS known, count(*) AS units FROM (SELECT unit_key, coalesce(coalesce(source0_0.value, source0_1.value), $13::text) AS value FROM (SELECT a.unit_key FROM (
       SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
       FROM assignment a
       LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
@@ -105,7 +107,8 @@ SELECT count(*) FILTER (WHERE value <> '') AS known, count(*) AS units FROM (SEL
           LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
           WHERE a.run_id = $1) s) a
       WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
-    WHERE e.assigned_at <= a.exposed AND e.properties ->> $3::text IS NOT NULL
+    WHERE e.assigned_at <= a.exposed AND e.properties ->> $3::text IS NOT NULL AND (CASE jsonb_typeof(e.properties -> $4::text) WHEN 'number' THEN trim_scale((e.properties -> $4::text)::numeric)::text
+        ELSE e.properties ->> $4::text END) COLLATE "C" <> ''
   ) source0_0 USING (unit_key)
   LEFT JOIN (
     SELECT DISTINCT ON (unit_key) unit_key, value
@@ -113,8 +116,8 @@ SELECT count(*) FILTER (WHERE value <> '') AS known, count(*) AS units FROM (SEL
       SELECT unit_key, value, known_at > exposed AS is_after,
         min(least(greatest(greatest(known_at, exposed), '1000-01-01T00:00:00Z'::timestamptz), '9999-01-01T00:00:00Z'::timestamptz) - least(greatest(least(known_at, exposed), '1000-01-01T00:00:00Z'::timestamptz), '9999-01-01T00:00:00Z'::timestamptz)) AS distance
       FROM (
-        SELECT unit_key, exposed, type, (CASE jsonb_typeof(e.properties -> $4::text) WHEN 'number' THEN trim_scale((e.properties -> $4::text)::numeric)::text
-            ELSE e.properties ->> $4::text END) COLLATE "C" AS value, occurred_at AS known_at
+        SELECT unit_key, exposed, type, (CASE jsonb_typeof(e.properties -> $5::text) WHEN 'number' THEN trim_scale((e.properties -> $5::text)::numeric)::text
+            ELSE e.properties ->> $5::text END) COLLATE "C" AS value, occurred_at AS known_at
         FROM (
           SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.type, e.properties
           FROM event e JOIN (
@@ -127,19 +130,20 @@ SELECT count(*) FILTER (WHERE value <> '') AS known, count(*) AS units FROM (SEL
                 WHERE a.run_id = $1) s) a
             WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
           WHERE true
-            AND e.order_id IS NULL AND e.type NOT LIKE '(%' AND e.properties ->> $5::text IS NOT NULL) e
-        WHERE NOT late UNION ALL
+            AND e.order_id IS NULL AND e.type NOT LIKE '(%' AND e.properties ->> $6::text IS NOT NULL) e
+        WHERE NOT late AND (CASE jsonb_typeof(e.properties -> $7::text) WHEN 'number' THEN trim_scale((e.properties -> $7::text)::numeric)::text
+            ELSE e.properties ->> $7::text END) COLLATE "C" <> '' UNION ALL
         SELECT unit_key, exposed, 'purchase' AS type, value, known_at
         FROM (
           SELECT *, min(valid_from) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER sent_later AS replaced_from
           FROM (
             SELECT *, CASE WHEN items_total >= 0 AND valid_from IS NULL
-              AND sequence_at > min(sequence_at) FILTER (WHERE (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER (alike ORDER BY occurred_at RANGE BETWEEN $8::interval PRECEDING AND $8::interval FOLLOWING)
-              AND sequence_at > min(sequence_at) FILTER (WHERE (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER alike + $9::interval THEN sequence_at ELSE coalesce(valid_from, occurred_at) END AS known_at
+              AND sequence_at > min(sequence_at) FILTER (WHERE (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER (alike ORDER BY occurred_at RANGE BETWEEN $10::interval PRECEDING AND $10::interval FOLLOWING)
+              AND sequence_at > min(sequence_at) FILTER (WHERE (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER alike + $11::interval THEN sequence_at ELSE coalesce(valid_from, occurred_at) END AS known_at
             FROM (
               SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, false AS out_of_range, e.id, coalesce(e.created_at, e.received_at) AS sequence_at, e.created_at IS NULL AS is_unstamped, e.valid_from,
-                e.items_total, e.discounts, e.currency, e.order_id, e.sender, CASE WHEN e.properties ->> $6::text IS NOT NULL THEN (CASE jsonb_typeof(e.properties -> $7::text) WHEN 'number' THEN trim_scale((e.properties -> $7::text)::numeric)::text
-                  ELSE e.properties ->> $7::text END) COLLATE "C" END AS value
+                e.items_total, e.discounts, e.currency, e.order_id, e.sender, CASE WHEN e.properties ->> $8::text IS NOT NULL THEN (CASE jsonb_typeof(e.properties -> $9::text) WHEN 'number' THEN trim_scale((e.properties -> $9::text)::numeric)::text
+                  ELSE e.properties ->> $9::text END) COLLATE "C" END AS value
               FROM event e JOIN (
                 SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
                   greatest(a.exposed_at, a.assigned_at) AS exposed
@@ -151,9 +155,9 @@ SELECT count(*) FILTER (WHERE value <> '') AS known, count(*) AS units FROM (SEL
                 WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
               WHERE e.type = 'purchase' AND e.order_id IS NOT NULL) purchase
             WINDOW alike AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, items_total >= 0, coalesce(sender, 1))) dated
-          WHERE value IS NOT NULL AND NOT late AND NOT (false)
+          WHERE value <> '' AND NOT late AND NOT (false)
           WINDOW sent_later AS (
-              PARTITION BY unit_key, order_id ORDER BY sequence_at RANGE BETWEEN $10::interval FOLLOWING AND UNBOUNDED FOLLOWING)
+              PARTITION BY unit_key, order_id ORDER BY sequence_at RANGE BETWEEN $12::interval FOLLOWING AND UNBOUNDED FOLLOWING)
         ) told
         WHERE (replaced_from <= known_at) IS NOT TRUE) e
       GROUP BY 1, 2, 3
@@ -326,7 +330,7 @@ FROM (
 ) unit
 GROUP BY period, treatment, currency, is_capped;
 
--- $2 = device, $3 = device, $5 = 1m0s, $6 = device, $7 = device, $8 = device, $9 = device, $10 = 999.999ms, $11 = 1ms, $12 = 1µs
+-- $2 = device, $3 = device, $4 = device, $6 = 1m0s, $7 = device, $8 = device, $9 = device, $10 = device, $11 = device, $12 = 999.999ms, $13 = 1ms, $14 = 1µs
 SELECT count(*) AS units, count(value) AS known, count(*) FILTER (WHERE value) AS after_exposure
 FROM (SELECT coalesce(source0_0.value, source0_1.value) AS value FROM (SELECT a.unit_key FROM (
       SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
@@ -345,13 +349,14 @@ FROM (SELECT coalesce(source0_0.value, source0_1.value) AS value FROM (SELECT a.
             LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
             WHERE a.run_id = $1) s) a
         WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
-      WHERE e.assigned_at <= a.exposed AND e.properties ->> $3::text IS NOT NULL) known
+      WHERE e.assigned_at <= a.exposed AND e.properties ->> $3::text IS NOT NULL AND (CASE jsonb_typeof(e.properties -> $4::text) WHEN 'number' THEN trim_scale((e.properties -> $4::text)::numeric)::text
+          ELSE e.properties ->> $4::text END) COLLATE "C" <> '') known
   ) source0_0 USING (unit_key)
   LEFT JOIN (
-    SELECT unit_key, bool_and(known_at > exposed OR type = ANY ($4::text[]) AND known_at >= exposed - $5::interval) AS value
+    SELECT unit_key, bool_and(known_at > exposed OR type = ANY ($5::text[]) AND known_at >= exposed - $6::interval) AS value
     FROM (
-      SELECT unit_key, exposed, type, (CASE jsonb_typeof(e.properties -> $6::text) WHEN 'number' THEN trim_scale((e.properties -> $6::text)::numeric)::text
-          ELSE e.properties ->> $6::text END) COLLATE "C" AS value, occurred_at AS known_at
+      SELECT unit_key, exposed, type, (CASE jsonb_typeof(e.properties -> $7::text) WHEN 'number' THEN trim_scale((e.properties -> $7::text)::numeric)::text
+          ELSE e.properties ->> $7::text END) COLLATE "C" AS value, occurred_at AS known_at
       FROM (
         SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.type, e.properties
         FROM event e JOIN (
@@ -364,19 +369,20 @@ FROM (SELECT coalesce(source0_0.value, source0_1.value) AS value FROM (SELECT a.
               WHERE a.run_id = $1) s) a
           WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
         WHERE true
-          AND e.order_id IS NULL AND e.type NOT LIKE '(%' AND e.properties ->> $7::text IS NOT NULL) e
-      WHERE NOT late UNION ALL
+          AND e.order_id IS NULL AND e.type NOT LIKE '(%' AND e.properties ->> $8::text IS NOT NULL) e
+      WHERE NOT late AND (CASE jsonb_typeof(e.properties -> $9::text) WHEN 'number' THEN trim_scale((e.properties -> $9::text)::numeric)::text
+          ELSE e.properties ->> $9::text END) COLLATE "C" <> '' UNION ALL
       SELECT unit_key, exposed, 'purchase' AS type, value, known_at
       FROM (
         SELECT *, min(valid_from) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER sent_later AS replaced_from
         FROM (
           SELECT *, CASE WHEN items_total >= 0 AND valid_from IS NULL
-            AND sequence_at > min(sequence_at) FILTER (WHERE (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER (alike ORDER BY occurred_at RANGE BETWEEN $10::interval PRECEDING AND $10::interval FOLLOWING)
-            AND sequence_at > min(sequence_at) FILTER (WHERE (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER alike + $11::interval THEN sequence_at ELSE coalesce(valid_from, occurred_at) END AS known_at
+            AND sequence_at > min(sequence_at) FILTER (WHERE (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER (alike ORDER BY occurred_at RANGE BETWEEN $12::interval PRECEDING AND $12::interval FOLLOWING)
+            AND sequence_at > min(sequence_at) FILTER (WHERE (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER alike + $13::interval THEN sequence_at ELSE coalesce(valid_from, occurred_at) END AS known_at
           FROM (
             SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, false AS out_of_range, e.id, coalesce(e.created_at, e.received_at) AS sequence_at, e.created_at IS NULL AS is_unstamped, e.valid_from,
-              e.items_total, e.discounts, e.currency, e.order_id, e.sender, CASE WHEN e.properties ->> $8::text IS NOT NULL THEN (CASE jsonb_typeof(e.properties -> $9::text) WHEN 'number' THEN trim_scale((e.properties -> $9::text)::numeric)::text
-                ELSE e.properties ->> $9::text END) COLLATE "C" END AS value
+              e.items_total, e.discounts, e.currency, e.order_id, e.sender, CASE WHEN e.properties ->> $10::text IS NOT NULL THEN (CASE jsonb_typeof(e.properties -> $11::text) WHEN 'number' THEN trim_scale((e.properties -> $11::text)::numeric)::text
+                ELSE e.properties ->> $11::text END) COLLATE "C" END AS value
             FROM event e JOIN (
               SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
                 greatest(a.exposed_at, a.assigned_at) AS exposed
@@ -388,9 +394,9 @@ FROM (SELECT coalesce(source0_0.value, source0_1.value) AS value FROM (SELECT a.
               WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
             WHERE e.type = 'purchase' AND e.order_id IS NOT NULL) purchase
           WINDOW alike AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, items_total >= 0, coalesce(sender, 1))) dated
-        WHERE value IS NOT NULL AND NOT late AND NOT (false)
+        WHERE value <> '' AND NOT late AND NOT (false)
         WINDOW sent_later AS (
-            PARTITION BY unit_key, order_id ORDER BY sequence_at RANGE BETWEEN $12::interval FOLLOWING AND UNBOUNDED FOLLOWING)
+            PARTITION BY unit_key, order_id ORDER BY sequence_at RANGE BETWEEN $14::interval FOLLOWING AND UNBOUNDED FOLLOWING)
       ) told
       WHERE (replaced_from <= known_at) IS NOT TRUE) seen
     GROUP BY unit_key

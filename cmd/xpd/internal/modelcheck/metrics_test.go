@@ -22,7 +22,7 @@ const basicMetrics = `
 {"key": "plan_orders", "kind": "count", "event": "purchase", "where": {"plan": "1.50"}},
 {"key": "early_sales", "kind": "sales", "event": "purchase", "window": {"to_hours": 72}, "cap": 12000},
 {"key": "adjusted_sales", "kind": "sales", "event": "purchase", "baseline_days": 30},
-{"key": "capped_sales", "kind": "sales", "event": "purchase", "cap_quantile": 0.875},
+{"key": "margins", "kind": "mean", "event": "purchase", "cap_quantile": 0.875},
 {"key": "ratings", "kind": "mean", "event": "rating", "baseline_days": 7, "skip_unsigned": true},
 {"key": "average_rating", "kind": "mean", "event": "rating", "per": "rating"},
 {"key": "member_rating", "kind": "mean", "event": "rating", "per": "rating", "where": {"member": true}, "cap_quantile": 0.75},
@@ -45,7 +45,7 @@ const propertyMetrics = `
 {"key": "plans", "kind": "distinct", "event": "purchase", "property": "plan"},
 {"key": "order_days", "kind": "active_days", "event": "purchase", "filter": "!('plan' in attributes) || price < 50"},
 {"key": "large_order", "kind": "order_quantile", "event": "purchase", "quantile": 0.75},
-{"key": "member_prices", "kind": "mean", "event": "view", "property": "price", "filter": "member || zip in [1067, '10115']"},
+{"key": "median_margin", "kind": "quantile", "event": "purchase", "quantile": 0.5, "filter": "value > 4 || value == 2"},
 {"key": "rated_order", "kind": "funnel", "steps": ["purchase"], "step_filters": ["price <= 50"], "event": "rating", "filter": "!member"}`
 
 // regularMetricsJSON has further combinations, for the shop with regular customers.
@@ -63,6 +63,7 @@ const regularMetricsJSON = `[
 {"key": "good_ratings", "kind": "count", "event": "rating", "filter": "value > 4 || value == 2"},
 {"key": "good_views_per_rating", "kind": "count", "event": "view", "per": "rating", "filter": "member || value == 2"},
 {"key": "view_prices", "kind": "mean", "event": "view", "property": "price", "window": {"to_hours": 120}},
+{"key": "member_prices", "kind": "mean", "event": "view", "property": "price", "filter": "member || zip in [1067, '10115']"},
 {"key": "average_order_price", "kind": "mean", "event": "purchase", "property": "price", "per": "purchase"},
 {"key": "viewed_prices", "kind": "distinct", "event": "view", "property": "price", "skip_unsigned": true, "cap": 4},
 {"key": "zips_per_session", "kind": "distinct", "event": "session", "property": "zip", "per": "session"},

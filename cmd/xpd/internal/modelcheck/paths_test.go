@@ -53,6 +53,8 @@ const (
 	viaVersionsFile  channel = "versions file"  // a file of orders with a column for the time of change
 )
 
+func (c channel) isFile() bool { return c == viaCSV || c == viaJSON }
+
 // message is an event, or a write to a table of orders. Its IDs are unique among all stories and paths.
 type message struct {
 	shopmodel.Event // At is the timestamp, or an order's time of placing.
@@ -91,9 +93,25 @@ func newSender(p path, seed uint64) *sender {
 		s.send(m)
 	}
 	for _, o := range s.original.Orders {
-		s.story.Orders = append(s.story.Orders, p.sendOrder(s, o)...)
+		s.story.Orders = append(s.story.Orders, p.sendOrder(s, p.omitValues(o))...)
 	}
 	return s
+}
+
+// omitValues removes the values that the path cannot express. Only the purchases and refunds that an application sends have values.
+func (p path) omitValues(o shopmodel.Order) shopmodel.Order {
+	o.Versions, o.Refunds = slices.Clone(o.Versions), slices.Clone(o.Refunds)
+	for i := range o.Versions {
+		if p.name == "trigger" || p.events == viaFeed || p.events.isFile() {
+			o.Versions[i].Value = nil
+		}
+	}
+	for i := range o.Refunds {
+		if p.events.isFile() {
+			o.Refunds[i].Value = nil
+		}
+	}
+	return o
 }
 
 // qualify makes the ID of a user or an order unique.

@@ -45,7 +45,7 @@ func (s *sender) sendAsPurchases(row shopmodel.Order) (orders []shopmodel.Order)
 	return orders
 }
 
-func (p *purchaseSender) isFile() bool { return p.path.events == viaCSV || p.path.events == viaJSON }
+func (p *purchaseSender) isFile() bool { return p.path.events.isFile() }
 
 func (p *purchaseSender) last() shopmodel.Version {
 	return p.current.Versions[len(p.current.Versions)-1]
@@ -146,7 +146,7 @@ func (p *purchaseSender) move(v shopmodel.Version) {
 func (p *purchaseSender) sendRefund(r shopmodel.Refund) {
 	if p.current != nil {
 		p.current.Refunds = append(p.current.Refunds, r)
-		p.sendEvent(shopmodel.Event{At: r.At, User: p.last().Buyer, Type: shopmodel.Purchase, Amounts: r.Amounts}, r.At)
+		p.sendEvent(shopmodel.Event{At: r.At, User: p.last().Buyer, Type: shopmodel.Purchase, Value: r.Value, Amounts: r.Amounts}, r.At)
 	}
 }
 

@@ -26,7 +26,7 @@ func pick[T any](r random, choices ...T) T { return choices[r.IntN(len(choices))
 type author struct {
 	random
 
-	prices    random // a separate stream, so that prices do not affect the rest of a seed's story
+	prices    random // a separate stream, so that prices and margins do not affect the rest of a seed's story
 	story     shopmodel.Story
 	customers []customer
 }
@@ -125,7 +125,7 @@ func (a *author) addCustomer(name string) {
 // propertyValues has values that look alike and differ, and values of different types that are equal.
 var propertyValues = map[string][]any{
 	"device":  {"mobile", "mobile", "desktop"},
-	"version": {"2.1", "2.10", "2.10", 2.1},
+	"version": {"2.1", "2.10", "2.10", 2.1, ""},
 	"zip":     {10115, "10115", "01067", 1067},
 	"member":  {true, "true", false},
 	"plan":    {"1.5", "1.50", 1.5},
@@ -181,6 +181,11 @@ func (a *author) amounts() shopmodel.Amounts {
 	return shopmodel.Amounts{Total: pick(a.random, 6000, 10000, 2500+a.Int64N(20000)), Discounts: pick[int64](a.random, 0, 0, 500, 2000), Currency: "EUR"}
 }
 
+// margin returns the value of a version or a refund, which often repeats or is missing.
+func (a *author) margin(sign float64) *float64 {
+	return pick(a.prices, nil, new(sign*12.5), new(sign*float64(1+a.prices.IntN(400))/8))
+}
+
 func (a *author) addOrder(c customer) {
 	o := shopmodel.Order{ID: fmt.Sprint(len(a.story.Orders) + 1)}
 	v := shopmodel.Version{
@@ -199,13 +204,13 @@ func (a *author) addOrder(c customer) {
 	}
 	hasRefunds := a.oneIn(3) || willBeErased
 	for changes := a.IntN(6); changes >= 0 && roundOf(v.At) <= lastRound; changes-- {
-		v.ChangedAt = v.At
+		v.ChangedAt, v.Value = v.At, a.margin(1)
 		if o.Versions = append(o.Versions, v); v.Status == shopmodel.Deleted {
 			break
 		}
 		next := a.changeTime(v.At)
 		if at := a.after(v.At, 6*day); hasRefunds && v.Status == shopmodel.Paid && (changes == 0 || at.Before(next)) && roundOf(at) <= lastRound {
-			o.Refunds = append(o.Refunds, shopmodel.Refund{At: at, Amounts: a.refund(v.Amounts)})
+			o.Refunds = append(o.Refunds, shopmodel.Refund{At: at, Value: a.margin(-1), Amounts: a.refund(v.Amounts)})
 		}
 		v.At = next
 		v = a.change(v, o)

@@ -101,7 +101,7 @@ func (s *sender) writeRows(o shopmodel.Order, via channel) {
 }
 
 func purchaseOf(v shopmodel.Version) shopmodel.Event {
-	return shopmodel.Event{At: v.PlacedAt, User: v.Buyer, Type: shopmodel.Purchase, Properties: v.Properties, Amounts: v.Amounts}
+	return shopmodel.Event{At: v.PlacedAt, User: v.Buyer, Type: shopmodel.Purchase, Value: v.Value, Properties: v.Properties, Amounts: v.Amounts}
 }
 
 // sendRefunds sends refunds as the application does, and returns the order with them. A refund names the last buyer whom xpd got to
@@ -116,7 +116,7 @@ func (s *sender) sendRefunds(seen shopmodel.Order, refunds []shopmodel.Refund) [
 		if v := versionAt(seen, r.At); v.Status == shopmodel.Paid {
 			buyer = v.Buyer
 		}
-		refund := shopmodel.Event{At: r.At, User: buyer, Type: shopmodel.Purchase, Amounts: r.Amounts}
+		refund := shopmodel.Event{At: r.At, User: buyer, Type: shopmodel.Purchase, Value: r.Value, Amounts: r.Amounts}
 		m := message{Event: refund, orderID: seen.ID, sentAt: r.At, via: pick(s.random, viaTrack, viaHTTP, viaQueue)}
 		for _, v := range seen.Versions {
 			m.buyers = append(m.buyers, v.Buyer)
