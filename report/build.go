@@ -84,20 +84,15 @@ func (r *reading) buildReport(ctx context.Context, e experiment.Experiment, isFr
 		if !e.Run.StoppedAt.IsZero() {
 			out.StoppedAt = &e.Run.StoppedAt
 		}
-		weights, err := v.Weights(ctx, e.ID)
-		if err != nil {
+		var req reportRequest
+		if req, pace, err = r.prepareRequest(ctx, v, e, settings); err != nil {
 			return err
 		}
-		if pace, err = eventsql.Pace(ctx, v, e.Run.ID, r.now); err != nil {
+		req.sink, req.events = sink, req.events.SharingHistories(analysis.MetricsOf(e))
+		if result, err = r.readResults(ctx, req, &out); err != nil || out.MovedOut {
 			return err
 		}
-		r.runAge.Store(int64(r.now.Sub(*cmp.Or(pace.First, &e.Run.StartedAt))))
-		events := eventsql.NewScope(v, *e.Run, settings, r.now).Stratified(analysis.StrataOf(e, weights)).Keeping(e)
-		events = events.SharingHistories(analysis.MetricsOf(e))
-		if result, err = r.readResults(ctx, reportRequest{e, weights, settings, events, sink}, &out); err != nil || out.MovedOut {
-			return err
-		}
-		return findUncountedEvents(ctx, events, e, *cmp.Or(pace.First, &e.Run.StartedAt), &out)
+		return findUncountedEvents(ctx, req.events, e, *cmp.Or(pace.First, &e.Run.StartedAt), &out)
 	})
 	if err != nil {
 		return out, err
@@ -159,6 +154,18 @@ type reportRequest struct {
 	settings Settings
 	events   eventsql.Scope
 	sink     *pipeline.Status // the ClickHouse sink that may compute the report, or nil
+}
+
+// prepareRequest returns a request without a sink, and the rate at which the run gets units. It also records the run's age.
+func (r *reading) prepareRequest(ctx context.Context, v eventsql.View, e experiment.Experiment, settings Settings) (reportRequest, power.Pace, error) {
+	pace, err := eventsql.Pace(ctx, v, e.Run.ID, r.now)
+	if err != nil {
+		return reportRequest{}, pace, err
+	}
+	r.runAge.Store(int64(r.now.Sub(*cmp.Or(pace.First, &e.Run.StartedAt))))
+	weights, err := v.Weights(ctx, e.ID)
+	events := eventsql.NewScope(v, *e.Run, settings, r.now).Stratified(analysis.StrataOf(e, weights)).Keeping(e)
+	return reportRequest{e: e, weights: weights, settings: settings, events: events}, pace, err
 }
 
 // readResults fills a report from the run's final result if that can serve it, and otherwise from raw events.

@@ -53,7 +53,7 @@ func (r *reading) collectFacts(p plan, value any, units int64, started time.Time
 	case !end.IsZero() && started.Sub(end) > settlingTime:
 	case isReport && p.reportsOn != nil:
 		var expiry time.Time
-		expiry, f.Drifts = findReportExpiry(*p.reportsOn, *p.request.Report, out, end, started)
+		expiry, f.Drifts = findReportExpiry(*p.reportsOn, p.request.settings(), out, end, started)
 		f.ValidFor, f.UnitsToLimit = expiry.Sub(started), countUnitsToLimit(*p.reportsOn, out)
 	default: // The other results have days, windows and rates that end at the present time.
 		f.Drifts = true
@@ -113,13 +113,6 @@ func countUnitsToLimit(e experiment.Experiment, out Report) int64 {
 		remaining -= t.Assigned
 	}
 	return max(remaining, 0)
-}
-
-// isGuardedBy reports whether package autopause may act on the report of e with the canonical settings s.
-func isGuardedBy(e experiment.Experiment, s Settings) bool {
-	actsOnHarm := slices.ContainsFunc(e.Metrics, func(m experiment.Metric) bool { return m.Guardrail && m.OnHarm != "" })
-	isGuarded := actsOnHarm || len(e.Ramp) > 0 || e.MaxUnits > 0
-	return isGuarded && e.State.Live() && s == Settings{Run: s.Run, Conflicting: s.Conflicting}
 }
 
 // isUrgent reports whether the computation guards a young run. It may be called while the computation runs.

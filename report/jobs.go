@@ -18,13 +18,17 @@ const resultFormat = 5
 
 // request names a result. One of the pointers is set. The JSON form is stored with the result, so that any node can refresh it.
 type request struct {
-	Experiment string                `json:"experiment,omitempty"` // for Report and History
+	Experiment string                `json:"experiment,omitempty"` // for Report, Guardrails and History
 	Report     *Settings             `json:"report,omitempty"`
+	Guardrails *Settings             `json:"guardrails,omitempty"`
 	History    *content.HistoryQuery `json:"history,omitempty"`
 	Series     *content.SeriesQuery  `json:"series,omitempty"`
 	Holdout    *content.HoldoutQuery `json:"holdout,omitempty"`
 	Power      *content.PowerQuery   `json:"power,omitempty"`
 }
+
+// settings returns the settings of a request whose result is a Report.
+func (req request) settings() Settings { return *cmp.Or(req.Report, req.Guardrails) }
 
 // plan is a validated request.
 type plan struct {
@@ -56,6 +60,8 @@ func (r *Reporter) describeJob(ctx context.Context, req request) (job results.Jo
 	switch {
 	case req.Report != nil:
 		p, err = r.planReport(ctx, req.Experiment, *req.Report)
+	case req.Guardrails != nil:
+		p, err = r.planGuardrails(ctx, req.Experiment, *req.Guardrails)
 	case req.History != nil:
 		p, err = r.planHistory(ctx, req.Experiment, *req.History)
 	case req.Series != nil:
@@ -76,7 +82,7 @@ func (r *Reporter) describeJob(ctx context.Context, req request) (job results.Jo
 	}
 	job = results.Job{Run: p.run, Basis: results.Hash(definitions), Compute: func(ctx context.Context, t *results.Tracker) (results.Outcome, error) {
 		rd := &reading{Reporter: r, run: p.run, queries: p.queries, inputs: p.inputs, tracker: t}
-		rd.isGuarded = p.reportsOn != nil && isGuardedBy(*p.reportsOn, *p.request.Report)
+		rd.isGuarded = req.Guardrails != nil
 		started := r.o.Now()
 		value, units, err := p.compute(ctx, rd)
 		outcome := results.Outcome{Value: value, RefreshAfter: rd.chooseMinInterval(units), Inputs: rd.seen, Facts: rd.collectFacts(p, value, units, started)}

@@ -1,6 +1,7 @@
 package report_test
 
 import (
+	"context"
 	"slices"
 	"testing"
 	"time"
@@ -21,11 +22,16 @@ func newRunningStoredStory(t *testing.T, change func(*experiment.Definition)) *s
 	return s
 }
 
-func (s *story) monitor() (r report.Report) {
+func (s *story) monitor() report.Report {
+	s.t.Helper()
+	return s.await(s.ReportIfReady)
+}
+
+func (s *story) await(read func(context.Context, string) (report.Report, error)) (r report.Report) {
 	s.t.Helper()
 	testkit.Await(s.t, "the report", func() bool {
 		var err error
-		if r, err = s.ReportIfReady(s.t.Context(), "button"); !report.IsComputing(err) {
+		if r, err = read(s.t.Context(), "button"); !report.IsComputing(err) {
 			testkit.NoError(s.t, err)
 		}
 		return err == nil
@@ -79,7 +85,11 @@ func TestStoredReport_isRefreshedByNeed(t *testing.T) {
 			s.addLiveTraffic()
 			s.readCurrentReport()
 		}, 0, 30 * time.Second},
-		"an enrollment limit": {withLimit, (*story).addLiveTraffic, 0, 30 * time.Second},
+		"an enrollment limit": {withLimit, func(s *story) {
+			s.exec(`DELETE FROM report_result`)
+			s.await(s.GuardrailReport)
+			s.addLiveTraffic()
+		}, 0, 30 * time.Second},
 		"a window":            {withWindow, func(*story) {}, 0, time.Hour},
 		"an erasure": {nil, func(s *story) {
 			testkit.Must(s.ForgetUnit(s.t.Context(), unit("a1-1")))(s.t)

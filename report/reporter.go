@@ -94,12 +94,17 @@ func (r *Reporter) ReportWith(ctx context.Context, key string, s Settings) (Repo
 // ReportIfReady is like Report, but waits only briefly for a large run, so that one experiment does not delay the checks of the others.
 // IsComputing recognizes the error for a report that is not ready. A call does not count as a view of the report.
 func (r *Reporter) ReportIfReady(ctx context.Context, key string) (Report, error) {
-	out, _, err := r.getReport(ctx, key, Settings{}, results.Wait{Timeout: slowThreshold + time.Second, OnlyNew: true, IsMonitor: true})
+	return r.monitor(ctx, request{Experiment: key, Report: &Settings{}})
+}
+
+// monitor is ReportIfReady for any request whose result is a Report.
+func (r *Reporter) monitor(ctx context.Context, req request) (Report, error) {
+	out, _, err := r.getRequestedReport(ctx, req, results.Wait{Timeout: slowThreshold + time.Second, OnlyNew: true, IsMonitor: true})
 	if !IsComputing(err) {
 		return out, err
 	}
-	if e, loadErr := r.loadRun(ctx, key, 0); loadErr == nil && r.isSmall(ctx, e.Run.ID) { // The next call might find no stored result.
-		out, _, err = r.getReport(ctx, key, Settings{}, results.Wait{IsMonitor: true})
+	if e, loadErr := r.loadRun(ctx, req.Experiment, 0); loadErr == nil && r.isSmall(ctx, e.Run.ID) { // The next call might find no stored result.
+		out, _, err = r.getRequestedReport(ctx, req, results.Wait{IsMonitor: true})
 	}
 	return out, err
 }
@@ -111,14 +116,18 @@ func IsComputing(err error) bool {
 }
 
 func (r *Reporter) getReport(ctx context.Context, key string, s Settings, wait results.Wait) (Report, results.Origin, error) {
-	out, origin, err := get[Report](ctx, r, request{Experiment: key, Report: &s}, wait)
+	return r.getRequestedReport(ctx, request{Experiment: key, Report: &s}, wait)
+}
+
+func (r *Reporter) getRequestedReport(ctx context.Context, req request, wait results.Wait) (Report, results.Origin, error) {
+	out, origin, err := get[Report](ctx, r, req, wait)
 	if err != nil {
 		return Report{}, origin, err
 	}
 	if origin.IsStored {
 		out.GeneratedAt, out.NewerDataAt = r.o.Now().UTC(), origin.NewerDataAt
 	}
-	if !s.Outlook {
+	if !req.settings().Outlook {
 		out.Outlook = nil
 	}
 	return out, origin, nil

@@ -175,12 +175,23 @@ WHERE claimed_until < now() + interval '1 hour'`)
 // task for result alerts requests every report.
 func (b *reportBench) suspendRefresh() {
 	b.requestAllReports()
+	b.awaitGuardrails()
 	lastChange := time.Now()
 	b.await("no report is being computed", func() bool {
 		if b.pinResults() {
 			lastChange = time.Now()
 		}
 		return time.Since(lastChange) > 3*time.Second // A computation updates its row every two seconds.
+	})
+}
+
+// isGuardrailSQL selects the stored results that the guardrails act on.
+const isGuardrailSQL = `request -> 'guardrails' IS NOT NULL AND request ->> 'experiment' ~ '^e[0-9]$'`
+
+// awaitGuardrails waits until the guardrails of all experiments have a result, if the results are large enough to be stored.
+func (b *reportBench) awaitGuardrails() {
+	b.await("the guardrails have their results", func() bool {
+		return b.queryNumber(`SELECT least(count(*), $1) - count(*) FILTER (WHERE `+isGuardrailSQL+`) FROM report_result WHERE result IS NOT NULL`, len(reportKeys)) <= 0
 	})
 }
 

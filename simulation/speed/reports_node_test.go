@@ -65,6 +65,7 @@ func (b *reportBench) measureEngine(work func()) (percent float64, tempBytes int
 // measureIdle measures the engine while the guardrails and alerts run, and no data arrives.
 func (b *reportBench) measureIdle() {
 	b.resumeRefresh()
+	b.awaitGuardrails()
 	percent, _ := b.measureEngine(func() { <-time.After(min(b.each, 90*time.Second)) })
 	b.addLimit("engine's CPU without new data", "%.1f %%", percent, 2)
 	var pages float64
@@ -94,7 +95,7 @@ func (b *reportBench) sendRound(name string) (r latencyRound) {
 func (b *reportBench) compareLatencies(condition string) {
 	var suspended, computing, tails, emptyTails []float64
 	milliseconds := func(d simulation.Millis) float64 { return time.Duration(d).Seconds() * 1000 }
-	b.pinResults()
+	b.suspendRefresh()
 	for i := range latencyRounds {
 		b.sendSessionsFor(3 * time.Second)
 		testkit.NoError(b.t, syscall.Kill(b.findEngine(), syscall.SIGSTOP))
@@ -169,10 +170,11 @@ func (b *reportBench) moveNode(group string) {
 
 // measureSteady runs the load while nobody views a result. It reads the results' ages in the table, because a request would count as a view.
 func (b *reportBench) measureSteady() {
-	const oldestSQL = `SELECT extract(epoch FROM now() - min(computed_at)) FROM report_result WHERE result IS NOT NULL`
-	b.resumeRefresh()
-	// In a steady state, the refreshes are spread over their interval.
-	b.exec(`UPDATE report_result SET viewed_at = DEFAULT, computed_at = now() - run_id % 10 * interval '72 seconds'`)
+	const oldestSQL = `SELECT extract(epoch FROM now() - min(computed_at)) FROM report_result WHERE result IS NOT NULL AND ` + isGuardrailSQL
+	b.suspendRefresh()
+	// In a steady state, the refreshes are spread over their intervals of ten minutes and of an hour.
+	b.exec(`UPDATE report_result SET claimed_until = DEFAULT, viewed_at = DEFAULT,
+	computed_at = now() - (run_id % 10 + 0.5) * CASE WHEN ` + isGuardrailSQL + ` THEN interval '1 minute' ELSE interval '6 minutes' END`)
 	var oldest float64
 	percent, tempBytes := b.measureEngine(func() {
 		b.sendSessionsDuring(b.each, func() {
@@ -200,7 +202,8 @@ func (b *reportBench) measureView() {
 			opened := time.Now()
 			opening = append(opening, b.timePage("/v1/experiments/"+key+"/report", 1))
 			b.await("the report is current", func() bool {
-				const sql = `SELECT count(*) FROM report_result WHERE request ->> 'experiment' = $1 AND (result ->> 'watermark')::timestamptz >= $2`
+				const sql = `SELECT count(*) FROM report_result WHERE request ->> 'experiment' = $1 AND request -> 'report' IS NOT NULL
+AND (result ->> 'watermark')::timestamptz >= $2`
 				return b.queryNumber(sql, key, opened) > 0
 			})
 			waits = append(waits, time.Since(opened).Seconds())

@@ -17,13 +17,8 @@ import (
 // verdicts and the overall conclusion. interim is empty unless the run has a group sequential test.
 func (d *Design) Fill(ctx context.Context, s Source, interim Interim, settings content.Settings, out *content.Report) error {
 	d.isExploratory = !settings.DateRange.IsZero()
-	counts, err := s.Counts(ctx)
+	counts, err := d.fillCounts(ctx, s, out)
 	if err != nil {
-		return err
-	}
-	out.Treatments, out.LeftOut = d.countTreatments(counts), excludedUnits(counts)
-	out.LeftOut.IsUneven = hasUnevenConflicts(d.e.Treatments, counts)
-	if out.SRM, err = checkSRM(d.e.Treatments, counts, d.weights); err != nil {
 		return err
 	}
 	arms, caps := d.arms(s.Strata(), counts), runCaps{}
@@ -47,8 +42,35 @@ func (d *Design) Fill(ctx context.Context, s Source, interim Interim, settings c
 	return err
 }
 
-func (d *Design) measureAll(ctx context.Context, s Source, arms []Arm) (out []content.Metric, err error) {
-	for _, m := range MetricsOf(d.e) {
+// FillGuardrails computes only the unit counts, the SRM check and the guardrail metrics into out. It needs no call of Evaluate.
+func (d *Design) FillGuardrails(ctx context.Context, s Source, out *content.Report) error {
+	counts, err := d.fillCounts(ctx, s, out)
+	if err != nil {
+		return err
+	}
+	if out.Metrics, err = d.measureMetrics(ctx, s, GuardrailsOf(d.e), d.arms(s.Strata(), counts)); err != nil {
+		return err
+	}
+	_, err = d.evaluateFamily(out.Metrics, isGoal, nil, holmCorrection)
+	return err
+}
+
+func (d *Design) fillCounts(ctx context.Context, s Source, out *content.Report) (counts []Count, err error) {
+	if counts, err = s.Counts(ctx); err != nil {
+		return nil, err
+	}
+	out.Treatments, out.LeftOut = d.countTreatments(counts), excludedUnits(counts)
+	out.LeftOut.IsUneven = hasUnevenConflicts(d.e.Treatments, counts)
+	out.SRM, err = checkSRM(d.e.Treatments, counts, d.weights)
+	return counts, err
+}
+
+func (d *Design) measureAll(ctx context.Context, s Source, arms []Arm) ([]content.Metric, error) {
+	return d.measureMetrics(ctx, s, MetricsOf(d.e), arms)
+}
+
+func (d *Design) measureMetrics(ctx context.Context, s Source, metrics []experiment.Metric, arms []Arm) (out []content.Metric, err error) {
+	for _, m := range metrics {
 		result, err := d.Measure(ctx, s, m, arms)
 		if err != nil {
 			return nil, fmt.Errorf("metric %q: %w", m.Key, err)

@@ -18,6 +18,11 @@ func MetricsOf(e experiment.Experiment) []experiment.Metric {
 	return experiment.UsualMetrics()
 }
 
+// GuardrailsOf returns the guardrail metrics of an experiment.
+func GuardrailsOf(e experiment.Experiment) []experiment.Metric {
+	return slices.DeleteFunc(slices.Clone(e.Metrics), func(m experiment.Metric) bool { return !m.Guardrail })
+}
+
 // Tolerance returns how long before the exposure an event may occur and still count.
 func Tolerance(s content.Settings) time.Duration {
 	return *cmp.Or(s.Tolerance, new(content.DefaultTolerance))

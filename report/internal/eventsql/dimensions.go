@@ -114,6 +114,7 @@ const attributesAsEventsSQL = `(SELECT unit_key, since AS occurred_at, since AS 
 func propertySource(name string, adapt func(Scope) Scope) valueSource {
 	return valueSource{
 		values: func(q *Query, s Scope) string { // DISTINCT ON is slow in DuckDB, so the events are first reduced to one row for each value.
+			// The CASE keeps the test for an empty value after that grouping, where it is cheap.
 			return `
 		SELECT DISTINCT ON (unit_key) unit_key, value
 		FROM (
@@ -122,6 +123,7 @@ func propertySource(name string, adapt func(Scope) Scope) valueSource {
 			FROM (` + propertyValuesSQL(q, adapt(s), name) + `) e
 			GROUP BY 1, 2, 3
 		) seen
+		WHERE CASE WHEN distance IS NOT NULL THEN value <> '' END
 		ORDER BY unit_key, is_after, distance, value`
 		},
 		isLate: func(q *Query, s Scope, outcomes []string) string {
@@ -129,6 +131,7 @@ func propertySource(name string, adapt func(Scope) Scope) valueSource {
 			return `
 		SELECT unit_key, bool_and(known_at > exposed OR ` + isOutcome + `) AS value
 		FROM (` + propertyValuesSQL(q, adapt(s), name) + `) seen
+		WHERE value <> ''
 		GROUP BY unit_key`
 		},
 	}

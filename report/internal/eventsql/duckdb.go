@@ -37,6 +37,12 @@ SELECT count(*) AS kinds FROM (SELECT DISTINCT too_large, unsigned, scale FROM `
 	return s, err
 }
 
+// buyerIDsSQL restricts the result of exposedIDsSQL to the IDs that have purchases. A report joins the purchases several times, and each
+// join would otherwise build a hash table of all IDs.
+func buyerIDsSQL(q *Query, ids string) string {
+	return q.shared(`SELECT * FROM ` + ids + ` WHERE id IN (SELECT unit_key FROM ` + columnar.PurchaseTable + `)`)
+}
+
 // resolveOrdersOnEngineSQL is resolveOrdersSQL for a table of purchases. Window functions are slow, so it uses them only for the few
 // orders that have several events.
 func resolveOrdersOnEngineSQL(q *Query, s Scope, purchases string) string {

@@ -133,6 +133,9 @@ func exposedEventsSQL(q *Query, s Scope, c eventFilter, columns string) string {
 	if c.isBaseline && s.Aliased && s.domain == nil {
 		ids = firstExposedIDsSQL(q, s, ids)
 	}
+	if q.duck != nil && c.event == experiment.EventPurchase {
+		ids = buyerIDsSQL(q, ids)
+	}
 	sql := `
 		SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, ` + isAfterCutoffSQL(q, s, effectiveAt) + ` AS late, ` + unsignedSQL() + ` AS unsigned` + columns + `
 		FROM ` + cmp.Or(s.events, q.eventTableSQL(c.event)) + ` e JOIN ` + ids + ` a ON a.id = e.unit_key

@@ -14,7 +14,7 @@ const (
 	YoungRun = time.Hour
 
 	maxAge        = time.Hour
-	maxGuardedAge = 12 * time.Minute // leaves three minutes for the computation, so that a guardrail acts within a quarter of an hour
+	maxGuardedAge = 10 * time.Minute // leaves five minutes for another result and the computation, so that a guardrail acts within a quarter of an hour
 	runShare      = 100              // A guarded result is due once it lacks a hundredth of the run's duration.
 	idleShare     = 4                // The maximum age is at least a quarter of the time since the last request.
 	growthRest    = 10               // Growth alone makes a result due only after this multiple of its minimum interval.

@@ -38,7 +38,7 @@ func TestDecide_dueAges(t *testing.T) {
 		"growth":                     {func(s *refresh.State) { s.NewChanges = int64(s.Age.Seconds()) * 5000 }, 1000 * time.Second},
 		"fast growth":                {func(s *refresh.State) { s.NewChanges = 1e9 }, 5 * time.Minute},
 		"traffic after the stop":     {func(s *refresh.State) { s.NewChanges, s.GrowthRows = 1e9, 0 }, time.Hour},
-		"a guardrail":                {func(s *refresh.State) { s.IsGuarded = true }, 12 * time.Minute},
+		"a guardrail":                {func(s *refresh.State) { s.IsGuarded = true }, 10 * time.Minute},
 		"a guardrail of five hours":  {func(s *refresh.State) { s.IsGuarded, s.RunAge = true, 5*time.Hour }, 3 * time.Minute},
 		"a guardrail of a new run":   {func(s *refresh.State) { s.IsGuarded, s.RunAge = true, time.Minute }, 30 * time.Second},
 		"a limit that is near":       {func(s *refresh.State) { s.IsGuarded, s.UnitsToLimit, s.NewChanges = true, 90, int64(s.Age.Seconds()) }, 90 * time.Second},
@@ -101,7 +101,7 @@ func TestDecide_guardsTenLargeRunsCheaply(t *testing.T) {
 	t.Parallel()
 	var results []*simulatedResult
 	for range 10 {
-		r := &simulatedResult{facts: largeRun(0).Facts, cost: 12 * time.Second}
+		r := &simulatedResult{facts: largeRun(0).Facts, cost: 10 * time.Second}
 		r.facts.IsGuarded = true
 		results = append(results, r)
 	}

@@ -406,24 +406,24 @@ FROM unnest($1::text[], $2::text[], $3::uuid[], $4::uuid[], $5::text[], $6::uuid
   batch (unit_type, order_id, unit_key, other_key, anonymous_id, anchor, other_anchor, i)
 CROSS JOIN LATERAL (
   SELECT e.order_id, e.id, e.unit_key, e.type, coalesce(e.currency::text, ''), e.items_total, coalesce(e.discounts, 0), e.occurred_at, e.received_at,
-    e.created_at, e.valid_from, e.valid_until, e.value, e.properties FROM event e
+    e.created_at, e.valid_from, e.valid_until, e.properties FROM event e
   WHERE e.order_id = batch.order_id AND get_byte(uuid_send(e.id), 6) / 16 = 5 AND e.unit_key IN (batch.unit_key, batch.other_key) AND e.items_total >= 0 AND coalesce(e.sender, 1) = 1
   UNION ALL (
     SELECT e.order_id, e.id, e.unit_key, e.type, coalesce(e.currency::text, ''), e.items_total, coalesce(e.discounts, 0), e.occurred_at, e.received_at,
-      e.created_at, e.valid_from, e.valid_until, e.value, e.properties FROM event e
+      e.created_at, e.valid_from, e.valid_until, e.properties FROM event e
     WHERE e.order_id = batch.order_id AND get_byte(uuid_send(e.id), 6) / 16 = 5 AND e.unit_key NOT IN (batch.unit_key, batch.other_key) AND e.items_total >= 0 AND coalesce(e.sender, 1) = 1
       AND (SELECT type FROM unit WHERE key = e.unit_key) = batch.unit_type
       LIMIT 500)
   UNION ALL
   SELECT e.order_id, e.id, e.unit_key, e.type, coalesce(e.currency::text, ''), e.items_total, coalesce(e.discounts, 0), e.occurred_at, e.received_at,
-    e.created_at, e.valid_from, e.valid_until, e.value, e.properties FROM event e WHERE e.order_id = batch.anonymous_id AND get_byte(uuid_send(e.id), 6) / 16 = 5 AND e.items_total >= 0 AND coalesce(e.sender, 1) = 1
+    e.created_at, e.valid_from, e.valid_until, e.properties FROM event e WHERE e.order_id = batch.anonymous_id AND get_byte(uuid_send(e.id), 6) / 16 = 5 AND e.items_total >= 0 AND coalesce(e.sender, 1) = 1
   UNION ALL
   SELECT anonymous.* FROM (
     SELECT order_id, unit_key FROM event WHERE id IN (batch.anchor, batch.other_anchor) AND order_id NOT IN (batch.order_id, batch.anonymous_id) LIMIT 1
   ) anchor
   CROSS JOIN LATERAL (
     SELECT e.order_id, e.id, e.unit_key, e.type, coalesce(e.currency::text, ''), e.items_total, coalesce(e.discounts, 0), e.occurred_at, e.received_at,
-      e.created_at, e.valid_from, e.valid_until, e.value, e.properties FROM event e
+      e.created_at, e.valid_from, e.valid_until, e.properties FROM event e
     WHERE e.order_id = anchor.order_id AND get_byte(uuid_send(e.id), 6) / 16 = 5 AND e.unit_key = anchor.unit_key AND e.items_total >= 0 AND coalesce(e.sender, 1) = 1
       OFFSET 0
   ) anonymous

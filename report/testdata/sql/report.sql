@@ -11,11 +11,6 @@ SELECT set_config('statement_timeout', '0', true) || set_config('idle_in_transac
   || set_config('client_connection_check_interval', '1s', true), set_config('work_mem', '64MB', true),
   set_config('plan_cache_mode', 'force_custom_plan', true), EXISTS (SELECT FROM alias);
 
-SELECT v.version, v.at, (t.value ->> 'no')::smallint AS treatment, (t.value ->> 'weight')::bigint AS weight
-FROM experiment_version v
-CROSS JOIN jsonb_array_elements(v.definition -> 'treatments') t
-WHERE v.experiment_id = $1;
-
 SELECT min(at) FILTER (WHERE isfinite(at)), count(*), count(*) FILTER (WHERE at > $2)
 FROM (
   SELECT (SELECT exposed_at FROM exposure x WHERE x.unit_key = low.unit_key AND x.run_id = low.run_id) AS at
@@ -23,6 +18,11 @@ FROM (
   WHERE run_id = $1
     LIMIT 2000
 ) sample;
+
+SELECT v.version, v.at, (t.value ->> 'no')::smallint AS treatment, (t.value ->> 'weight')::bigint AS weight
+FROM experiment_version v
+CROSS JOIN jsonb_array_elements(v.definition -> 'treatments') t
+WHERE v.experiment_id = $1;
 
 SELECT month, first_at, last_at, removed_at, is_restorable, erased_at FROM incomplete_month ORDER BY month;
 

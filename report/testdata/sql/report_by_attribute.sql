@@ -2,8 +2,8 @@ SET LOCAL synchronous_commit = local;
 
 ANALYZE (SKIP_LOCKED) assignment, exposure;
 
--- $2 = city, $3 = city, $4 = city, $5 = city, $6 = city, $7 = 999.999ms, $8 = 1ms, $9 = 1µs, $10 = city, $11 = city, $12 = city
-SELECT array_agg(unit_key) AS keys, array_agg(value) AS texts FROM (SELECT * FROM (SELECT unit_key, coalesce(coalesce(source0_0.value, source0_1.value), $13::text) AS value FROM (SELECT a.unit_key FROM (
+-- $2 = city, $3 = city, $4 = city, $5 = city, $6 = 999.999ms, $7 = 1ms, $8 = 1µs, $9 = city, $10 = city
+SELECT array_agg(unit_key) AS keys, array_agg(value) AS texts FROM (SELECT * FROM (SELECT unit_key, coalesce(coalesce(source0_0.value, source0_1.value), $11::text) AS value FROM (SELECT a.unit_key FROM (
         SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
         FROM assignment a
         LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
@@ -29,19 +29,18 @@ SELECT array_agg(unit_key) AS keys, array_agg(value) AS texts FROM (SELECT * FRO
               WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
             WHERE true
               AND e.order_id IS NULL AND e.type NOT LIKE '(%' AND e.properties ->> $3::text IS NOT NULL) e
-          WHERE NOT late AND (CASE jsonb_typeof(e.properties -> $4::text) WHEN 'number' THEN trim_scale((e.properties -> $4::text)::numeric)::text
-              ELSE e.properties ->> $4::text END) COLLATE "C" <> '' UNION ALL
+          WHERE NOT late UNION ALL
           SELECT unit_key, exposed, 'purchase' AS type, value, known_at
           FROM (
             SELECT *, min(valid_from) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER sent_later AS replaced_from
             FROM (
               SELECT *, CASE WHEN items_total >= 0 AND valid_from IS NULL
-                AND sequence_at > min(sequence_at) FILTER (WHERE (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER (alike ORDER BY occurred_at RANGE BETWEEN $7::interval PRECEDING AND $7::interval FOLLOWING)
-                AND sequence_at > min(sequence_at) FILTER (WHERE (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER alike + $8::interval THEN sequence_at ELSE coalesce(valid_from, occurred_at) END AS known_at
+                AND sequence_at > min(sequence_at) FILTER (WHERE (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER (alike ORDER BY occurred_at RANGE BETWEEN $6::interval PRECEDING AND $6::interval FOLLOWING)
+                AND sequence_at > min(sequence_at) FILTER (WHERE (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER alike + $7::interval THEN sequence_at ELSE coalesce(valid_from, occurred_at) END AS known_at
               FROM (
                 SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, false AS out_of_range, e.id, coalesce(e.created_at, e.received_at) AS sequence_at, e.created_at IS NULL AS is_unstamped, e.valid_from,
-                  e.items_total, e.discounts, e.currency, e.order_id, e.sender, CASE WHEN e.properties ->> $5::text IS NOT NULL THEN (CASE jsonb_typeof(e.properties -> $6::text) WHEN 'number' THEN trim_scale((e.properties -> $6::text)::numeric)::text
-                    ELSE e.properties ->> $6::text END) COLLATE "C" END AS value
+                  e.items_total, e.discounts, e.currency, e.order_id, e.sender, CASE WHEN e.properties ->> $4::text IS NOT NULL THEN (CASE jsonb_typeof(e.properties -> $5::text) WHEN 'number' THEN trim_scale((e.properties -> $5::text)::numeric)::text
+                    ELSE e.properties ->> $5::text END) COLLATE "C" END AS value
                 FROM event e JOIN (
                   SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
                     greatest(a.exposed_at, a.assigned_at) AS exposed
@@ -55,11 +54,12 @@ SELECT array_agg(unit_key) AS keys, array_agg(value) AS texts FROM (SELECT * FRO
               WINDOW alike AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, items_total >= 0, coalesce(sender, 1))) dated
             WHERE value <> '' AND NOT late AND NOT (false)
             WINDOW sent_later AS (
-                PARTITION BY unit_key, order_id ORDER BY sequence_at RANGE BETWEEN $9::interval FOLLOWING AND UNBOUNDED FOLLOWING)
+                PARTITION BY unit_key, order_id ORDER BY sequence_at RANGE BETWEEN $8::interval FOLLOWING AND UNBOUNDED FOLLOWING)
           ) told
           WHERE (replaced_from <= known_at) IS NOT TRUE) e
         GROUP BY 1, 2, 3
       ) seen
+      WHERE CASE WHEN distance IS NOT NULL THEN value <> '' END
       ORDER BY unit_key, is_after, distance, value
     ) source0_0 USING (unit_key)
     LEFT JOIN (
@@ -68,8 +68,8 @@ SELECT array_agg(unit_key) AS keys, array_agg(value) AS texts FROM (SELECT * FRO
         SELECT unit_key, value, known_at > exposed AS is_after,
           min(least(greatest(greatest(known_at, exposed), '1000-01-01T00:00:00Z'::timestamptz), '9999-01-01T00:00:00Z'::timestamptz) - least(greatest(least(known_at, exposed), '1000-01-01T00:00:00Z'::timestamptz), '9999-01-01T00:00:00Z'::timestamptz)) AS distance
         FROM (
-          SELECT unit_key, exposed, type, (CASE jsonb_typeof(e.properties -> $10::text) WHEN 'number' THEN trim_scale((e.properties -> $10::text)::numeric)::text
-              ELSE e.properties ->> $10::text END) COLLATE "C" AS value, occurred_at AS known_at
+          SELECT unit_key, exposed, type, (CASE jsonb_typeof(e.properties -> $9::text) WHEN 'number' THEN trim_scale((e.properties -> $9::text)::numeric)::text
+              ELSE e.properties ->> $9::text END) COLLATE "C" AS value, occurred_at AS known_at
           FROM (
             SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.type, e.properties
             FROM (SELECT unit_key, since AS occurred_at, since AS received_at, attributes AS properties,
@@ -83,18 +83,18 @@ SELECT array_agg(unit_key) AS keys, array_agg(value) AS texts FROM (SELECT * FRO
                   WHERE a.run_id = $1) s) a
               WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
             WHERE true
-              AND e.order_id IS NULL AND e.type NOT LIKE '(%' AND e.properties ->> $11::text IS NOT NULL) e
-          WHERE NOT late AND (CASE jsonb_typeof(e.properties -> $12::text) WHEN 'number' THEN trim_scale((e.properties -> $12::text)::numeric)::text
-              ELSE e.properties ->> $12::text END) COLLATE "C" <> '') e
+              AND e.order_id IS NULL AND e.type NOT LIKE '(%' AND e.properties ->> $10::text IS NOT NULL) e
+          WHERE NOT late) e
         GROUP BY 1, 2, 3
       ) seen
+      WHERE CASE WHEN distance IS NOT NULL THEN value <> '' END
       ORDER BY unit_key, is_after, distance, value
     ) source0_1 USING (unit_key)) g LIMIT 2000000) listed;
 
 SELECT ARRAY(SELECT unit_key FROM exposure WHERE run_id = $1 LIMIT $2);
 
--- $3 = city, $5 = city, $6 = city, $7 = city, $8 = city, $9 = 999.999ms, $10 = 1ms, $12 = 1µs, $13 = city, $15 = city, $16 = city
-SELECT array_agg(unit_key) AS keys, array_agg(value) AS texts FROM (SELECT * FROM (SELECT unit_key, coalesce(coalesce(source0_0.value, source0_1.value), $17::text) AS value FROM (SELECT a.unit_key FROM (
+-- $3 = city, $5 = city, $6 = city, $7 = city, $8 = 999.999ms, $9 = 1ms, $11 = 1µs, $12 = city, $14 = city
+SELECT array_agg(unit_key) AS keys, array_agg(value) AS texts FROM (SELECT * FROM (SELECT unit_key, coalesce(coalesce(source0_0.value, source0_1.value), $15::text) AS value FROM (SELECT a.unit_key FROM (
         SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
         FROM assignment a
         LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
@@ -120,19 +120,18 @@ SELECT array_agg(unit_key) AS keys, array_agg(value) AS texts FROM (SELECT * FRO
               WHERE a.exposed_at IS NOT NULL AND a.unit_key = ANY ($4::uuid[]) AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
             WHERE true
               AND e.order_id IS NULL AND e.type NOT LIKE '(%' AND e.properties ->> $5::text IS NOT NULL) e
-          WHERE NOT late AND (CASE jsonb_typeof(e.properties -> $6::text) WHEN 'number' THEN trim_scale((e.properties -> $6::text)::numeric)::text
-              ELSE e.properties ->> $6::text END) COLLATE "C" <> '' UNION ALL
+          WHERE NOT late UNION ALL
           SELECT unit_key, exposed, 'purchase' AS type, value, known_at
           FROM (
             SELECT *, min(valid_from) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER sent_later AS replaced_from
             FROM (
               SELECT *, CASE WHEN items_total >= 0 AND valid_from IS NULL
-                AND sequence_at > min(sequence_at) FILTER (WHERE (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER (alike ORDER BY occurred_at RANGE BETWEEN $9::interval PRECEDING AND $9::interval FOLLOWING)
-                AND sequence_at > min(sequence_at) FILTER (WHERE (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER alike + $10::interval THEN sequence_at ELSE coalesce(valid_from, occurred_at) END AS known_at
+                AND sequence_at > min(sequence_at) FILTER (WHERE (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER (alike ORDER BY occurred_at RANGE BETWEEN $8::interval PRECEDING AND $8::interval FOLLOWING)
+                AND sequence_at > min(sequence_at) FILTER (WHERE (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER alike + $9::interval THEN sequence_at ELSE coalesce(valid_from, occurred_at) END AS known_at
               FROM (
                 SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, false AS out_of_range, e.id, coalesce(e.created_at, e.received_at) AS sequence_at, e.created_at IS NULL AS is_unstamped, e.valid_from,
-                  e.items_total, e.discounts, e.currency, e.order_id, e.sender, CASE WHEN e.properties ->> $7::text IS NOT NULL THEN (CASE jsonb_typeof(e.properties -> $8::text) WHEN 'number' THEN trim_scale((e.properties -> $8::text)::numeric)::text
-                    ELSE e.properties ->> $8::text END) COLLATE "C" END AS value
+                  e.items_total, e.discounts, e.currency, e.order_id, e.sender, CASE WHEN e.properties ->> $6::text IS NOT NULL THEN (CASE jsonb_typeof(e.properties -> $7::text) WHEN 'number' THEN trim_scale((e.properties -> $7::text)::numeric)::text
+                    ELSE e.properties ->> $7::text END) COLLATE "C" END AS value
                 FROM event e JOIN (
                   SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
                     greatest(a.exposed_at, a.assigned_at) AS exposed
@@ -141,16 +140,17 @@ SELECT array_agg(unit_key) AS keys, array_agg(value) AS texts FROM (SELECT * FRO
                       FROM assignment a
                       LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
                       WHERE a.run_id = $1) s) a
-                  WHERE a.exposed_at IS NOT NULL AND a.unit_key = ANY ($11::uuid[]) AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
+                  WHERE a.exposed_at IS NOT NULL AND a.unit_key = ANY ($10::uuid[]) AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
                 WHERE e.type = 'purchase' AND e.order_id IS NOT NULL) purchase
               WINDOW alike AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, items_total >= 0, coalesce(sender, 1))) dated
             WHERE value <> '' AND NOT late AND NOT (false)
             WINDOW sent_later AS (
-                PARTITION BY unit_key, order_id ORDER BY sequence_at RANGE BETWEEN $12::interval FOLLOWING AND UNBOUNDED FOLLOWING)
+                PARTITION BY unit_key, order_id ORDER BY sequence_at RANGE BETWEEN $11::interval FOLLOWING AND UNBOUNDED FOLLOWING)
           ) told
           WHERE (replaced_from <= known_at) IS NOT TRUE) e
         GROUP BY 1, 2, 3
       ) seen
+      WHERE CASE WHEN distance IS NOT NULL THEN value <> '' END
       ORDER BY unit_key, is_after, distance, value
     ) source0_0 USING (unit_key)
     LEFT JOIN (
@@ -159,8 +159,8 @@ SELECT array_agg(unit_key) AS keys, array_agg(value) AS texts FROM (SELECT * FRO
         SELECT unit_key, value, known_at > exposed AS is_after,
           min(least(greatest(greatest(known_at, exposed), '1000-01-01T00:00:00Z'::timestamptz), '9999-01-01T00:00:00Z'::timestamptz) - least(greatest(least(known_at, exposed), '1000-01-01T00:00:00Z'::timestamptz), '9999-01-01T00:00:00Z'::timestamptz)) AS distance
         FROM (
-          SELECT unit_key, exposed, type, (CASE jsonb_typeof(e.properties -> $13::text) WHEN 'number' THEN trim_scale((e.properties -> $13::text)::numeric)::text
-              ELSE e.properties ->> $13::text END) COLLATE "C" AS value, occurred_at AS known_at
+          SELECT unit_key, exposed, type, (CASE jsonb_typeof(e.properties -> $12::text) WHEN 'number' THEN trim_scale((e.properties -> $12::text)::numeric)::text
+              ELSE e.properties ->> $12::text END) COLLATE "C" AS value, occurred_at AS known_at
           FROM (
             SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.type, e.properties
             FROM (SELECT unit_key, since AS occurred_at, since AS received_at, attributes AS properties,
@@ -172,13 +172,13 @@ SELECT array_agg(unit_key) AS keys, array_agg(value) AS texts FROM (SELECT * FRO
                   FROM assignment a
                   LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
                   WHERE a.run_id = $1) s) a
-              WHERE a.exposed_at IS NOT NULL AND a.unit_key = ANY ($14::uuid[]) AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
+              WHERE a.exposed_at IS NOT NULL AND a.unit_key = ANY ($13::uuid[]) AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
             WHERE true
-              AND e.order_id IS NULL AND e.type NOT LIKE '(%' AND e.properties ->> $15::text IS NOT NULL) e
-          WHERE NOT late AND (CASE jsonb_typeof(e.properties -> $16::text) WHEN 'number' THEN trim_scale((e.properties -> $16::text)::numeric)::text
-              ELSE e.properties ->> $16::text END) COLLATE "C" <> '') e
+              AND e.order_id IS NULL AND e.type NOT LIKE '(%' AND e.properties ->> $14::text IS NOT NULL) e
+          WHERE NOT late) e
         GROUP BY 1, 2, 3
       ) seen
+      WHERE CASE WHEN distance IS NOT NULL THEN value <> '' END
       ORDER BY unit_key, is_after, distance, value
     ) source0_1 USING (unit_key)) g LIMIT 2000000) listed;
 
@@ -433,13 +433,13 @@ SELECT coalesce(min(value) FILTER (WHERE floor($2::float8 * (total - 1)) + 1 BET
   GROUP BY currency, value
   WINDOW ascending AS (PARTITION BY currency ORDER BY value)) ranked;
 
--- $3 = 1m0s, $4 = city, $6 = city, $7 = city, $8 = city, $9 = city, $10 = 999.999ms, $11 = 1ms, $13 = 1µs, $15 = 1m0s, $16 = city, $18 = city, $19 = city
+-- $3 = 1m0s, $4 = city, $6 = city, $7 = city, $8 = city, $9 = 999.999ms, $10 = 1ms, $12 = 1µs, $14 = 1m0s, $15 = city, $17 = city
 SELECT count(*) AS units, count(value) AS known, count(*) FILTER (WHERE value) AS after_exposure
 FROM (SELECT coalesce(source0_0.value, source0_1.value) AS value FROM (SELECT a.unit_key FROM (
       SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
       FROM assignment a
       LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
-      WHERE a.run_id = $1) a WHERE a.exposed_at IS NOT NULL AND a.unit_key < $20::uuid AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) unit
+      WHERE a.run_id = $1) a WHERE a.exposed_at IS NOT NULL AND a.unit_key < $18::uuid AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) unit
   LEFT JOIN (
     SELECT unit_key, bool_and(known_at > exposed OR type = ANY ($2::text[]) AND known_at >= exposed - $3::interval) AS value
     FROM (
@@ -458,19 +458,18 @@ FROM (SELECT coalesce(source0_0.value, source0_1.value) AS value FROM (SELECT a.
           WHERE a.exposed_at IS NOT NULL AND a.unit_key < $5::uuid AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
         WHERE true
           AND e.order_id IS NULL AND e.type NOT LIKE '(%' AND e.properties ->> $6::text IS NOT NULL) e
-      WHERE NOT late AND (CASE jsonb_typeof(e.properties -> $7::text) WHEN 'number' THEN trim_scale((e.properties -> $7::text)::numeric)::text
-          ELSE e.properties ->> $7::text END) COLLATE "C" <> '' UNION ALL
+      WHERE NOT late UNION ALL
       SELECT unit_key, exposed, 'purchase' AS type, value, known_at
       FROM (
         SELECT *, min(valid_from) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER sent_later AS replaced_from
         FROM (
           SELECT *, CASE WHEN items_total >= 0 AND valid_from IS NULL
-            AND sequence_at > min(sequence_at) FILTER (WHERE (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER (alike ORDER BY occurred_at RANGE BETWEEN $10::interval PRECEDING AND $10::interval FOLLOWING)
-            AND sequence_at > min(sequence_at) FILTER (WHERE (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER alike + $11::interval THEN sequence_at ELSE coalesce(valid_from, occurred_at) END AS known_at
+            AND sequence_at > min(sequence_at) FILTER (WHERE (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER (alike ORDER BY occurred_at RANGE BETWEEN $9::interval PRECEDING AND $9::interval FOLLOWING)
+            AND sequence_at > min(sequence_at) FILTER (WHERE (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER alike + $10::interval THEN sequence_at ELSE coalesce(valid_from, occurred_at) END AS known_at
           FROM (
             SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, false AS out_of_range, e.id, coalesce(e.created_at, e.received_at) AS sequence_at, e.created_at IS NULL AS is_unstamped, e.valid_from,
-              e.items_total, e.discounts, e.currency, e.order_id, e.sender, CASE WHEN e.properties ->> $8::text IS NOT NULL THEN (CASE jsonb_typeof(e.properties -> $9::text) WHEN 'number' THEN trim_scale((e.properties -> $9::text)::numeric)::text
-                ELSE e.properties ->> $9::text END) COLLATE "C" END AS value
+              e.items_total, e.discounts, e.currency, e.order_id, e.sender, CASE WHEN e.properties ->> $7::text IS NOT NULL THEN (CASE jsonb_typeof(e.properties -> $8::text) WHEN 'number' THEN trim_scale((e.properties -> $8::text)::numeric)::text
+                ELSE e.properties ->> $8::text END) COLLATE "C" END AS value
             FROM event e JOIN (
               SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
                 greatest(a.exposed_at, a.assigned_at) AS exposed
@@ -479,21 +478,22 @@ FROM (SELECT coalesce(source0_0.value, source0_1.value) AS value FROM (SELECT a.
                   FROM assignment a
                   LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
                   WHERE a.run_id = $1) s) a
-              WHERE a.exposed_at IS NOT NULL AND a.unit_key < $12::uuid AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
+              WHERE a.exposed_at IS NOT NULL AND a.unit_key < $11::uuid AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
             WHERE e.type = 'purchase' AND e.order_id IS NOT NULL) purchase
           WINDOW alike AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, items_total >= 0, coalesce(sender, 1))) dated
         WHERE value <> '' AND NOT late AND NOT (false)
         WINDOW sent_later AS (
-            PARTITION BY unit_key, order_id ORDER BY sequence_at RANGE BETWEEN $13::interval FOLLOWING AND UNBOUNDED FOLLOWING)
+            PARTITION BY unit_key, order_id ORDER BY sequence_at RANGE BETWEEN $12::interval FOLLOWING AND UNBOUNDED FOLLOWING)
       ) told
       WHERE (replaced_from <= known_at) IS NOT TRUE) seen
+    WHERE value <> ''
     GROUP BY unit_key
   ) source0_0 USING (unit_key)
   LEFT JOIN (
-    SELECT unit_key, bool_and(known_at > exposed OR type = ANY ($14::text[]) AND known_at >= exposed - $15::interval) AS value
+    SELECT unit_key, bool_and(known_at > exposed OR type = ANY ($13::text[]) AND known_at >= exposed - $14::interval) AS value
     FROM (
-      SELECT unit_key, exposed, type, (CASE jsonb_typeof(e.properties -> $16::text) WHEN 'number' THEN trim_scale((e.properties -> $16::text)::numeric)::text
-          ELSE e.properties ->> $16::text END) COLLATE "C" AS value, occurred_at AS known_at
+      SELECT unit_key, exposed, type, (CASE jsonb_typeof(e.properties -> $15::text) WHEN 'number' THEN trim_scale((e.properties -> $15::text)::numeric)::text
+          ELSE e.properties ->> $15::text END) COLLATE "C" AS value, occurred_at AS known_at
       FROM (
         SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.type, e.properties
         FROM (SELECT unit_key, since AS occurred_at, since AS received_at, attributes AS properties,
@@ -505,10 +505,10 @@ FROM (SELECT coalesce(source0_0.value, source0_1.value) AS value FROM (SELECT a.
               FROM assignment a
               LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
               WHERE a.run_id = $1) s) a
-          WHERE a.exposed_at IS NOT NULL AND a.unit_key < $17::uuid AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
+          WHERE a.exposed_at IS NOT NULL AND a.unit_key < $16::uuid AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
         WHERE true
-          AND e.order_id IS NULL AND e.type NOT LIKE '(%' AND e.properties ->> $18::text IS NOT NULL) e
-      WHERE NOT late AND (CASE jsonb_typeof(e.properties -> $19::text) WHEN 'number' THEN trim_scale((e.properties -> $19::text)::numeric)::text
-          ELSE e.properties ->> $19::text END) COLLATE "C" <> '') seen
+          AND e.order_id IS NULL AND e.type NOT LIKE '(%' AND e.properties ->> $17::text IS NOT NULL) e
+      WHERE NOT late) seen
+    WHERE value <> ''
     GROUP BY unit_key
   ) source0_1 USING (unit_key)) timing;

@@ -1,7 +1,6 @@
 package daemon
 
 import (
-	"context"
 	"errors"
 	"time"
 
@@ -30,7 +29,7 @@ func (d *daemon) newTaskRunner() *task.Runner {
 	tasks := append(keeper.Tasks(),
 		reporter.VerdictTask(),
 		autopause.NewTask(autopause.Options{
-			Experiments: store, Versions: store.Versions, Report: newGuardrailReport(reporter), Every: guardrailInterval, Logger: d.Logger,
+			Experiments: store, Versions: store.Versions, Report: reporter.GuardrailReport, Every: guardrailInterval, Logger: d.Logger,
 		}),
 		// This task sends alerts about experiments. Tell delivers a notification.
 		lookout.NewTask(lookout.Options{
@@ -61,16 +60,4 @@ func (d *daemon) isPrimary() bool {
 // already reported as separate findings. A report that is still being computed is no failure either.
 func (d *daemon) isExpectedTaskError(err error) bool {
 	return errors.Is(err, experiment.ErrOverloaded) || report.IsComputing(err) || d.membership.plannedPause() > 0
-}
-
-// newGuardrailReport returns the source of the reports that guardrails act on. If the exclusion of conflicting units biases the default
-// report, the source includes those units.
-func newGuardrailReport(reporter *report.Reporter) func(context.Context, string) (report.Report, error) {
-	return func(ctx context.Context, key string) (report.Report, error) {
-		r, err := reporter.ReportIfReady(ctx, key)
-		if err != nil || !r.LeftOut.IsUneven {
-			return r, err
-		}
-		return reporter.ReportWith(ctx, key, report.Settings{Conflicting: true})
-	}
 }
