@@ -171,9 +171,10 @@ func (b *reportBench) moveNode(group string) {
 // measureSteady runs the load while nobody views a result. It reads the results' ages in the table, because a request would count as a view.
 func (b *reportBench) measureSteady() {
 	const oldestSQL = `SELECT extract(epoch FROM now() - min(computed_at)) FROM report_result WHERE result IS NOT NULL AND ` + isGuardrailSQL
-	b.suspendRefresh()
+	b.resumeRefresh()
+	b.awaitGuardrails()
 	// In a steady state, the refreshes are spread over their intervals of ten minutes and of an hour.
-	b.exec(`UPDATE report_result SET claimed_until = DEFAULT, viewed_at = DEFAULT,
+	b.exec(`UPDATE report_result SET viewed_at = DEFAULT,
 	computed_at = now() - (run_id % 10 + 0.5) * CASE WHEN ` + isGuardrailSQL + ` THEN interval '1 minute' ELSE interval '6 minutes' END`)
 	var oldest float64
 	percent, tempBytes := b.measureEngine(func() {

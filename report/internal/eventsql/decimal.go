@@ -40,7 +40,10 @@ func (q *Query) parseDecimalSQL() string {
 // withFixedPoint returns a copy of s that can sum the values of m exactly.
 func (s Scope) withFixedPoint(ctx context.Context, m experiment.Metric) (Scope, error) {
 	kind := m.Kind.Traits()
-	s = s.forKind(kind, m.Event)
+	s, err := s.forKind(kind, m.Event).checkAmounts(ctx)
+	if err != nil {
+		return s, err
+	}
 	if s.fixed = (fixedPoint{}); s.duck == nil || !kind.NeedsValue && !kind.Money || kind.Quantile {
 		return s, nil
 	}

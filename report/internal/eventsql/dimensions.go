@@ -114,16 +114,14 @@ const attributesAsEventsSQL = `(SELECT unit_key, since AS occurred_at, since AS 
 func propertySource(name string, adapt func(Scope) Scope) valueSource {
 	return valueSource{
 		values: func(q *Query, s Scope) string { // DISTINCT ON is slow in DuckDB, so the events are first reduced to one row for each value.
-			// The CASE keeps the test for an empty value after that grouping, where it is cheap.
-			return `
-		SELECT DISTINCT ON (unit_key) unit_key, value
-		FROM (
+			seen := q.shared(`
 			SELECT unit_key, value, known_at > exposed AS is_after,
 				min(` + q.differenceSQL(`greatest(known_at, exposed)`, `least(known_at, exposed)`) + `) AS distance
 			FROM (` + propertyValuesSQL(q, adapt(s), name) + `) e
-			GROUP BY 1, 2, 3
-		) seen
-		WHERE CASE WHEN distance IS NOT NULL THEN value <> '' END
+			GROUP BY 1, 2, 3`)
+			return `
+		SELECT DISTINCT ON (unit_key) unit_key, value FROM ` + seen + ` seen
+		WHERE value <> ''
 		ORDER BY unit_key, is_after, distance, value`
 		},
 		isLate: func(q *Query, s Scope, outcomes []string) string {

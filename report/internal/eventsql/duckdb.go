@@ -37,6 +37,18 @@ SELECT count(*) AS kinds FROM (SELECT DISTINCT too_large, unsigned, scale FROM `
 	return s, err
 }
 
+// checkAmounts returns a copy of s that knows whether all amounts are in range. Metrics of money can then share their resolved orders
+// with the other metrics.
+func (s Scope) checkAmounts(ctx context.Context) (Scope, error) {
+	if s.duck == nil {
+		return s, nil
+	}
+	rows, err := collectOnce[struct{ Outliers int64 }](ctx, s, s.query(), "look for amounts that are out of range", `
+SELECT count(*) AS outliers FROM `+columnar.PurchaseTable+` WHERE `+amountAboveSQL(experiment.MaxAmount))
+	s.hasOrdinaryAmounts = err == nil && rows[0].Outliers == 0
+	return s, err
+}
+
 // buyerIDsSQL restricts the result of exposedIDsSQL to the IDs that have purchases. A report joins the purchases several times, and each
 // join would otherwise build a hash table of all IDs.
 func buyerIDsSQL(q *Query, ids string) string {

@@ -199,6 +199,9 @@ func classifiedPurchasesSQL(q *Query, s Scope, c eventFilter, kind experiment.Me
 	if c.property == "" {
 		columns, outOfRange = append(columns, `e.value`, q.decimalColumnsSQL()), outOfRangeSQL(kind)
 	}
+	if kind.Money && s.hasOrdinaryAmounts {
+		outOfRange = `false`
+	}
 	share := q.shared
 	if c.isHistory { // Only one statement reads these orders, so a temporary table would only cost time.
 		share = func(sql string) string { return `(` + sql + `)` }

@@ -89,6 +89,8 @@ type Scope struct {
 	currency    string // of a quantile of money
 	isGrouped   bool   // each unit has at most one row of counted events in a period; see withoutRegrouping
 
+	hasOrdinaryAmounts bool // no purchase has an amount that is out of range; see checkAmounts
+
 	method         experiment.RunMethod
 	keptAttributes []string // the attributes that the run's assignments may have
 	historyTypes   []string // the event types whose histories the report engine reads together; see SharingHistories

@@ -17,7 +17,8 @@ func propertyValuesSQL(q *Query, s Scope, property string) string {
 	if s.events != "" { // Attributes have no orders.
 		return sql
 	}
-	return sql + ` UNION ALL` + orderValuesSQL(q, s, property)
+	// DuckDB divides its memory among the joins of a statement, and would often spill the join with all events to disk.
+	return sql + ` UNION ALL SELECT * FROM ` + q.shared(orderValuesSQL(q, s, property)) + ` ordered`
 }
 
 // orderValuesSQL is propertyValuesSQL for the events of orders. An event's value is known from the event's time of change. A version

@@ -20,8 +20,7 @@ SELECT array_agg(unit_key) AS keys, array_agg(value) AS texts FROM (SELECT * FRO
           ELSE e.properties ->> $4::text END) COLLATE "C" <> ''
     ) source0_0 USING (unit_key)
     LEFT JOIN (
-      SELECT DISTINCT ON (unit_key) unit_key, value
-      FROM (
+      SELECT DISTINCT ON (unit_key) unit_key, value FROM (
         SELECT unit_key, value, known_at > exposed AS is_after,
           min(least(greatest(greatest(known_at, exposed), '1000-01-01T00:00:00Z'::timestamptz), '9999-01-01T00:00:00Z'::timestamptz) - least(greatest(least(known_at, exposed), '1000-01-01T00:00:00Z'::timestamptz), '9999-01-01T00:00:00Z'::timestamptz)) AS distance
         FROM (
@@ -40,37 +39,36 @@ SELECT array_agg(unit_key) AS keys, array_agg(value) AS texts FROM (SELECT * FRO
               WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
             WHERE true
               AND e.order_id IS NULL AND e.type NOT LIKE '(%' AND e.properties ->> $6::text IS NOT NULL) e
-          WHERE NOT late UNION ALL
-          SELECT unit_key, exposed, 'purchase' AS type, value, known_at
-          FROM (
-            SELECT *, min(valid_from) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER sent_later AS replaced_from
+          WHERE NOT late UNION ALL SELECT * FROM (
+            SELECT unit_key, exposed, 'purchase' AS type, value, known_at
             FROM (
-              SELECT *, CASE WHEN items_total >= 0 AND valid_from IS NULL
-                AND sequence_at > min(sequence_at) FILTER (WHERE (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER (alike ORDER BY occurred_at RANGE BETWEEN $9::interval PRECEDING AND $9::interval FOLLOWING)
-                AND sequence_at > min(sequence_at) FILTER (WHERE (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER alike + $10::interval THEN sequence_at ELSE coalesce(valid_from, occurred_at) END AS known_at
+              SELECT *, min(valid_from) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER sent_later AS replaced_from
               FROM (
-                SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, false AS out_of_range, e.id, coalesce(e.created_at, e.received_at) AS sequence_at, e.created_at IS NULL AS is_unstamped, e.valid_from,
-                  e.items_total, e.discounts, e.currency, e.order_id, e.sender, CASE WHEN e.properties ->> $7::text IS NOT NULL THEN (CASE jsonb_typeof(e.properties -> $8::text) WHEN 'number' THEN trim_scale((e.properties -> $8::text)::numeric)::text
-                    ELSE e.properties ->> $8::text END) COLLATE "C" END AS value
-                FROM event e JOIN (
-                  SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
-                    greatest(a.exposed_at, a.assigned_at) AS exposed
-                  FROM (SELECT *, unit_key AS id FROM (
-                      SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
-                      FROM assignment a
-                      LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
-                      WHERE a.run_id = $1) s) a
-                  WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
-                WHERE e.type = 'purchase' AND e.order_id IS NOT NULL) purchase
-              WINDOW alike AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, items_total >= 0, coalesce(sender, 1))) dated
-            WHERE value <> '' AND NOT late AND NOT (false)
-            WINDOW sent_later AS (
-                PARTITION BY unit_key, order_id ORDER BY sequence_at RANGE BETWEEN $11::interval FOLLOWING AND UNBOUNDED FOLLOWING)
-          ) told
-          WHERE (replaced_from <= known_at) IS NOT TRUE) e
-        GROUP BY 1, 2, 3
-      ) seen
-      WHERE CASE WHEN distance IS NOT NULL THEN value <> '' END
+                SELECT *, CASE WHEN items_total >= 0 AND valid_from IS NULL
+                  AND sequence_at > min(sequence_at) FILTER (WHERE (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER (alike ORDER BY occurred_at RANGE BETWEEN $9::interval PRECEDING AND $9::interval FOLLOWING)
+                  AND sequence_at > min(sequence_at) FILTER (WHERE (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER alike + $10::interval THEN sequence_at ELSE coalesce(valid_from, occurred_at) END AS known_at
+                FROM (
+                  SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, false AS out_of_range, e.id, coalesce(e.created_at, e.received_at) AS sequence_at, e.created_at IS NULL AS is_unstamped, e.valid_from,
+                    e.items_total, e.discounts, e.currency, e.order_id, e.sender, CASE WHEN e.properties ->> $7::text IS NOT NULL THEN (CASE jsonb_typeof(e.properties -> $8::text) WHEN 'number' THEN trim_scale((e.properties -> $8::text)::numeric)::text
+                      ELSE e.properties ->> $8::text END) COLLATE "C" END AS value
+                  FROM event e JOIN (
+                    SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
+                      greatest(a.exposed_at, a.assigned_at) AS exposed
+                    FROM (SELECT *, unit_key AS id FROM (
+                        SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
+                        FROM assignment a
+                        LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
+                        WHERE a.run_id = $1) s) a
+                    WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
+                  WHERE e.type = 'purchase' AND e.order_id IS NOT NULL) purchase
+                WINDOW alike AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, items_total >= 0, coalesce(sender, 1))) dated
+              WHERE value <> '' AND NOT late AND NOT (false)
+              WINDOW sent_later AS (
+                  PARTITION BY unit_key, order_id ORDER BY sequence_at RANGE BETWEEN $11::interval FOLLOWING AND UNBOUNDED FOLLOWING)
+            ) told
+            WHERE (replaced_from <= known_at) IS NOT TRUE) ordered) e
+        GROUP BY 1, 2, 3) seen
+      WHERE value <> ''
       ORDER BY unit_key, is_after, distance, value
     ) source0_1 USING (unit_key)
     LEFT JOIN (
@@ -111,8 +109,7 @@ SELECT count(*) FILTER (WHERE value <> '') AS known, count(*) AS units FROM (SEL
         ELSE e.properties ->> $4::text END) COLLATE "C" <> ''
   ) source0_0 USING (unit_key)
   LEFT JOIN (
-    SELECT DISTINCT ON (unit_key) unit_key, value
-    FROM (
+    SELECT DISTINCT ON (unit_key) unit_key, value FROM (
       SELECT unit_key, value, known_at > exposed AS is_after,
         min(least(greatest(greatest(known_at, exposed), '1000-01-01T00:00:00Z'::timestamptz), '9999-01-01T00:00:00Z'::timestamptz) - least(greatest(least(known_at, exposed), '1000-01-01T00:00:00Z'::timestamptz), '9999-01-01T00:00:00Z'::timestamptz)) AS distance
       FROM (
@@ -131,37 +128,36 @@ SELECT count(*) FILTER (WHERE value <> '') AS known, count(*) AS units FROM (SEL
             WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
           WHERE true
             AND e.order_id IS NULL AND e.type NOT LIKE '(%' AND e.properties ->> $6::text IS NOT NULL) e
-        WHERE NOT late UNION ALL
-        SELECT unit_key, exposed, 'purchase' AS type, value, known_at
-        FROM (
-          SELECT *, min(valid_from) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER sent_later AS replaced_from
+        WHERE NOT late UNION ALL SELECT * FROM (
+          SELECT unit_key, exposed, 'purchase' AS type, value, known_at
           FROM (
-            SELECT *, CASE WHEN items_total >= 0 AND valid_from IS NULL
-              AND sequence_at > min(sequence_at) FILTER (WHERE (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER (alike ORDER BY occurred_at RANGE BETWEEN $9::interval PRECEDING AND $9::interval FOLLOWING)
-              AND sequence_at > min(sequence_at) FILTER (WHERE (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER alike + $10::interval THEN sequence_at ELSE coalesce(valid_from, occurred_at) END AS known_at
+            SELECT *, min(valid_from) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER sent_later AS replaced_from
             FROM (
-              SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, false AS out_of_range, e.id, coalesce(e.created_at, e.received_at) AS sequence_at, e.created_at IS NULL AS is_unstamped, e.valid_from,
-                e.items_total, e.discounts, e.currency, e.order_id, e.sender, CASE WHEN e.properties ->> $7::text IS NOT NULL THEN (CASE jsonb_typeof(e.properties -> $8::text) WHEN 'number' THEN trim_scale((e.properties -> $8::text)::numeric)::text
-                  ELSE e.properties ->> $8::text END) COLLATE "C" END AS value
-              FROM event e JOIN (
-                SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
-                  greatest(a.exposed_at, a.assigned_at) AS exposed
-                FROM (SELECT *, unit_key AS id FROM (
-                    SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
-                    FROM assignment a
-                    LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
-                    WHERE a.run_id = $1) s) a
-                WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
-              WHERE e.type = 'purchase' AND e.order_id IS NOT NULL) purchase
-            WINDOW alike AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, items_total >= 0, coalesce(sender, 1))) dated
-          WHERE value <> '' AND NOT late AND NOT (false)
-          WINDOW sent_later AS (
-              PARTITION BY unit_key, order_id ORDER BY sequence_at RANGE BETWEEN $11::interval FOLLOWING AND UNBOUNDED FOLLOWING)
-        ) told
-        WHERE (replaced_from <= known_at) IS NOT TRUE) e
-      GROUP BY 1, 2, 3
-    ) seen
-    WHERE CASE WHEN distance IS NOT NULL THEN value <> '' END
+              SELECT *, CASE WHEN items_total >= 0 AND valid_from IS NULL
+                AND sequence_at > min(sequence_at) FILTER (WHERE (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER (alike ORDER BY occurred_at RANGE BETWEEN $9::interval PRECEDING AND $9::interval FOLLOWING)
+                AND sequence_at > min(sequence_at) FILTER (WHERE (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER alike + $10::interval THEN sequence_at ELSE coalesce(valid_from, occurred_at) END AS known_at
+              FROM (
+                SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, false AS out_of_range, e.id, coalesce(e.created_at, e.received_at) AS sequence_at, e.created_at IS NULL AS is_unstamped, e.valid_from,
+                  e.items_total, e.discounts, e.currency, e.order_id, e.sender, CASE WHEN e.properties ->> $7::text IS NOT NULL THEN (CASE jsonb_typeof(e.properties -> $8::text) WHEN 'number' THEN trim_scale((e.properties -> $8::text)::numeric)::text
+                    ELSE e.properties ->> $8::text END) COLLATE "C" END AS value
+                FROM event e JOIN (
+                  SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
+                    greatest(a.exposed_at, a.assigned_at) AS exposed
+                  FROM (SELECT *, unit_key AS id FROM (
+                      SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
+                      FROM assignment a
+                      LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
+                      WHERE a.run_id = $1) s) a
+                  WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
+                WHERE e.type = 'purchase' AND e.order_id IS NOT NULL) purchase
+              WINDOW alike AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, items_total >= 0, coalesce(sender, 1))) dated
+            WHERE value <> '' AND NOT late AND NOT (false)
+            WINDOW sent_later AS (
+                PARTITION BY unit_key, order_id ORDER BY sequence_at RANGE BETWEEN $11::interval FOLLOWING AND UNBOUNDED FOLLOWING)
+          ) told
+          WHERE (replaced_from <= known_at) IS NOT TRUE) ordered) e
+      GROUP BY 1, 2, 3) seen
+    WHERE value <> ''
     ORDER BY unit_key, is_after, distance, value
   ) source0_1 USING (unit_key)) unit;
 
@@ -370,34 +366,34 @@ FROM (SELECT coalesce(source0_0.value, source0_1.value) AS value FROM (SELECT a.
           WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
         WHERE true
           AND e.order_id IS NULL AND e.type NOT LIKE '(%' AND e.properties ->> $8::text IS NOT NULL) e
-      WHERE NOT late UNION ALL
-      SELECT unit_key, exposed, 'purchase' AS type, value, known_at
-      FROM (
-        SELECT *, min(valid_from) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER sent_later AS replaced_from
+      WHERE NOT late UNION ALL SELECT * FROM (
+        SELECT unit_key, exposed, 'purchase' AS type, value, known_at
         FROM (
-          SELECT *, CASE WHEN items_total >= 0 AND valid_from IS NULL
-            AND sequence_at > min(sequence_at) FILTER (WHERE (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER (alike ORDER BY occurred_at RANGE BETWEEN $11::interval PRECEDING AND $11::interval FOLLOWING)
-            AND sequence_at > min(sequence_at) FILTER (WHERE (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER alike + $12::interval THEN sequence_at ELSE coalesce(valid_from, occurred_at) END AS known_at
+          SELECT *, min(valid_from) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER sent_later AS replaced_from
           FROM (
-            SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, false AS out_of_range, e.id, coalesce(e.created_at, e.received_at) AS sequence_at, e.created_at IS NULL AS is_unstamped, e.valid_from,
-              e.items_total, e.discounts, e.currency, e.order_id, e.sender, CASE WHEN e.properties ->> $9::text IS NOT NULL THEN (CASE jsonb_typeof(e.properties -> $10::text) WHEN 'number' THEN trim_scale((e.properties -> $10::text)::numeric)::text
-                ELSE e.properties ->> $10::text END) COLLATE "C" END AS value
-            FROM event e JOIN (
-              SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
-                greatest(a.exposed_at, a.assigned_at) AS exposed
-              FROM (SELECT *, unit_key AS id FROM (
-                  SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
-                  FROM assignment a
-                  LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
-                  WHERE a.run_id = $1) s) a
-              WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
-            WHERE e.type = 'purchase' AND e.order_id IS NOT NULL) purchase
-          WINDOW alike AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, items_total >= 0, coalesce(sender, 1))) dated
-        WHERE value <> '' AND NOT late AND NOT (false)
-        WINDOW sent_later AS (
-            PARTITION BY unit_key, order_id ORDER BY sequence_at RANGE BETWEEN $13::interval FOLLOWING AND UNBOUNDED FOLLOWING)
-      ) told
-      WHERE (replaced_from <= known_at) IS NOT TRUE) seen
+            SELECT *, CASE WHEN items_total >= 0 AND valid_from IS NULL
+              AND sequence_at > min(sequence_at) FILTER (WHERE (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER (alike ORDER BY occurred_at RANGE BETWEEN $11::interval PRECEDING AND $11::interval FOLLOWING)
+              AND sequence_at > min(sequence_at) FILTER (WHERE (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER alike + $12::interval THEN sequence_at ELSE coalesce(valid_from, occurred_at) END AS known_at
+            FROM (
+              SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, false AS out_of_range, e.id, coalesce(e.created_at, e.received_at) AS sequence_at, e.created_at IS NULL AS is_unstamped, e.valid_from,
+                e.items_total, e.discounts, e.currency, e.order_id, e.sender, CASE WHEN e.properties ->> $9::text IS NOT NULL THEN (CASE jsonb_typeof(e.properties -> $10::text) WHEN 'number' THEN trim_scale((e.properties -> $10::text)::numeric)::text
+                  ELSE e.properties ->> $10::text END) COLLATE "C" END AS value
+              FROM event e JOIN (
+                SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
+                  greatest(a.exposed_at, a.assigned_at) AS exposed
+                FROM (SELECT *, unit_key AS id FROM (
+                    SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
+                    FROM assignment a
+                    LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
+                    WHERE a.run_id = $1) s) a
+                WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
+              WHERE e.type = 'purchase' AND e.order_id IS NOT NULL) purchase
+            WINDOW alike AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, items_total >= 0, coalesce(sender, 1))) dated
+          WHERE value <> '' AND NOT late AND NOT (false)
+          WINDOW sent_later AS (
+              PARTITION BY unit_key, order_id ORDER BY sequence_at RANGE BETWEEN $13::interval FOLLOWING AND UNBOUNDED FOLLOWING)
+        ) told
+        WHERE (replaced_from <= known_at) IS NOT TRUE) ordered) seen
     WHERE value <> ''
     GROUP BY unit_key
   ) source0_1 USING (unit_key)) timing;
