@@ -115,7 +115,7 @@ func countUnitsToLimit(e experiment.Experiment, out Report) int64 {
 	return max(remaining, 0)
 }
 
-// isUrgent reports whether the computation guards a young run. It may be called while the computation runs.
+// isUrgent reports whether the computation guards a young run, or is overdue. It may be called while the computation runs.
 func (r *reading) isUrgent() bool {
-	return refresh.Facts{IsGuarded: r.isGuarded, RunAge: time.Duration(r.runAge.Load())}.IsUrgent()
+	return r.tracker.IsOverdue() || refresh.Facts{IsGuarded: r.isGuarded, RunAge: time.Duration(r.runAge.Load())}.IsUrgent()
 }

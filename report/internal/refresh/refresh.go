@@ -15,6 +15,7 @@ const (
 
 	maxAge        = time.Hour
 	maxGuardedAge = 10 * time.Minute // leaves five minutes for another result and the computation, so that a guardrail acts within a quarter of an hour
+	overdueAge    = 13 * time.Minute // A guarded result of this age no longer pauses for requests.
 	runShare      = 100              // A guarded result is due once it lacks a hundredth of the run's duration.
 	idleShare     = 4                // The maximum age is at least a quarter of the time since the last request.
 	growthRest    = 10               // Growth alone makes a result due only after this multiple of its minimum interval.
@@ -75,6 +76,7 @@ type Decision struct {
 	IsCurrent bool // a new computation would give the same result, so the result's watermark is the present time
 	IsDue     bool
 	Slack     time.Duration // of a due result: the time until its deadline, which is negative after the deadline
+	IsOverdue bool          // a guardrail would act too late if the computation paused for requests
 }
 
 // need is a reason for a refresh.
@@ -109,7 +111,7 @@ func Decide(s State) (d Decision) {
 	} {
 		slack := n.fromAge + n.grace - s.Age
 		if n.applies && s.Age >= n.fromAge && (!d.IsDue || slack < d.Slack) {
-			d = Decision{IsDue: true, Slack: slack}
+			d = Decision{IsDue: true, Slack: slack, IsOverdue: isGuarded && s.Age >= overdueAge}
 		}
 	}
 	return d

@@ -135,3 +135,17 @@ func TestDecide_starvesNoResult(t *testing.T) {
 		}
 	}
 }
+
+func TestDecide_hurriesOnlyLateGuardrails(t *testing.T) {
+	t.Parallel()
+	for _, tt := range []struct {
+		age             time.Duration
+		isGuarded, want bool
+	}{{12 * time.Minute, true, false}, {13 * time.Minute, true, true}, {2 * time.Hour, false, false}} {
+		s := largeRun(tt.age)
+		s.IsGuarded = tt.isGuarded
+		if d := refresh.Decide(s); !d.IsDue || d.IsOverdue != tt.want {
+			t.Errorf("%+v: the decision is %+v", tt, d)
+		}
+	}
+}

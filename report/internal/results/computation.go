@@ -22,8 +22,9 @@ const (
 
 // Tracker receives the progress of a computation.
 type Tracker struct {
-	started time.Time
-	latest  atomic.Pointer[content.Progress]
+	isOverdue bool
+	started   time.Time
+	latest    atomic.Pointer[content.Progress]
 	// expectsRepeat is set once a request to recompute has stopped waiting for the computation. The client will repeat the request.
 	expectsRepeat atomic.Bool
 }
@@ -40,6 +41,9 @@ func (t *Tracker) Set(stage string, share float64) {
 		t.latest.Store(&content.Progress{Stage: stage, Share: share})
 	}
 }
+
+// IsOverdue reports whether the computation must not pause for requests, because a guardrail waits for it. t may be nil.
+func (t *Tracker) IsOverdue() bool { return t != nil && t.isOverdue }
 
 func (t *Tracker) progress() content.Progress {
 	p := *t.latest.Load()
@@ -113,6 +117,7 @@ func (s *Store) compute(ctx context.Context, job Job, t *Tracker) (outcome Outco
 			}
 		}
 	})
+	t.isOverdue = job.isOverdue
 	outcome, err = computeSafely(ctx, job, t)
 	stop()
 	publisher.Wait()

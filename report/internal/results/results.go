@@ -26,6 +26,8 @@ type Job struct {
 	Run     int32           // the ID of the run, or 0
 	Basis   string          // a hash of the definitions; a stored result with another basis is ignored
 	Compute func(ctx context.Context, t *Tracker) (Outcome, error)
+
+	isOverdue bool // see refresh.Decision
 }
 
 // Hash returns a short text that identifies some data.

@@ -37,7 +37,7 @@ func (s *Store) Refresh(ctx context.Context, describe func(context.Context, json
 	}
 	var errs []error
 	for done := []string{}; len(done) < maxPerCall; {
-		request, err := s.findNextDue(ctx, done)
+		request, decision, err := s.findNextDue(ctx, done)
 		if err != nil || request == nil {
 			return errors.Join(append(errs, err)...)
 		}
@@ -46,6 +46,7 @@ func (s *Store) Refresh(ctx context.Context, describe func(context.Context, json
 		if isRefusal(err) || err == nil && job.key() != Hash(request) { // Another release may write its requests differently.
 			err = s.exec(ctx, deleteSQL, Hash(request))
 		} else if err == nil {
+			job.isOverdue = decision.IsOverdue
 			err = s.computeAndWait(ctx, job)
 		}
 		if !isRefusal(err) {
@@ -56,7 +57,7 @@ func (s *Store) Refresh(ctx context.Context, describe func(context.Context, json
 }
 
 // findNextDue returns the request of the due result with the earliest deadline, or nil. It ignores the results with the keys in done.
-func (s *Store) findNextDue(ctx context.Context, done []string) (next json.RawMessage, err error) {
+func (s *Store) findNextDue(ctx context.Context, done []string) (next json.RawMessage, decision refresh.Decision, err error) {
 	err = s.reader.Read(ctx, func(ctx context.Context, c *pgx.Conn) error {
 		rows, err := c.Query(ctx, `
 SELECT `+stateSQL+`, request, result IS NULL FROM report_result, missed_changes(inputs) WHERE claimed_until <= now() AND key <> ALL ($1)`, done)
@@ -64,7 +65,6 @@ SELECT `+stateSQL+`, request, result IS NULL FROM report_result, missed_changes(
 			return err
 		}
 		defer rows.Close()
-		var slack time.Duration
 		for next = nil; rows.Next(); {
 			var request json.RawMessage
 			var isAbandoned bool
@@ -76,16 +76,16 @@ SELECT `+stateSQL+`, request, result IS NULL FROM report_result, missed_changes(
 			if isAbandoned { // The first computation has no age, so its deadline is its request.
 				d = refresh.Decision{IsDue: true, Slack: -state.SinceRequest}
 			}
-			if d.IsDue && (next == nil || d.Slack < slack) {
-				next, slack = request, d.Slack
+			if d.IsDue && (next == nil || d.Slack < decision.Slack) {
+				next, decision = request, d
 			}
 		}
 		return rows.Err()
 	})
 	if err != nil {
-		return nil, fmt.Errorf("find the stored results that are due: %w", err)
+		return nil, decision, fmt.Errorf("find the stored results that are due: %w", err)
 	}
-	return next, nil
+	return next, decision, nil
 }
 
 // deleteUnusable deletes the results that nobody has requested for a week, and the results that may show erased data.
