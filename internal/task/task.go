@@ -55,7 +55,7 @@ type Options struct {
 	// IsPrimary reports whether this node runs the primary and the primary accepts clients.
 	IsPrimary func() bool
 	// IsExpected is optional. It reports whether the state of the cluster explains an error.
-	// Such an error causes neither a longer delay nor a finding.
+	// Such an error causes no warning, no longer delay and no finding.
 	IsExpected func(err error) bool
 	Logger     *slog.Logger
 	// Registry is optional.
@@ -164,10 +164,15 @@ func (r *Runner) runStep(ctx context.Context, t *scheduledTask) {
 	t.failures.Inc()
 	now, previous := time.Now(), t.streak.Load()
 	streak := failureStreak{count: 1, first: now, last: now, lastError: err.Error()}
-	if previous == nil || previous.lastError != streak.lastError {
+	isExpected := r.o.IsExpected != nil && r.o.IsExpected(err)
+	switch {
+	case previous != nil && previous.lastError == streak.lastError:
+	case isExpected:
+		r.o.Logger.InfoContext(ctx, "background task postponed", "task", t.Name, "reason", err)
+	default:
 		r.o.Logger.WarnContext(ctx, "background task failed", "task", t.Name, "error", err)
 	}
-	if expected := r.o.IsExpected != nil && r.o.IsExpected(err); previous != nil && !expected {
+	if previous != nil && !isExpected {
 		streak.count, streak.first = previous.count+1, previous.first
 	}
 	t.streak.Store(&streak)

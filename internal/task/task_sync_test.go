@@ -196,6 +196,18 @@ func TestFindings_reportsATaskThatKeepsFailing(t *testing.T) {
 	})
 }
 
+func TestRun_doesNotWarnOfExpectedErrors(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		f := startTask(t, task.Task{Interval: interval}, 0)
+		f.runFor(time.Minute, errExpected)
+		f.shutDown()
+		if log := f.log.String(); strings.Contains(log, "WARN") || strings.Count(log, "postponed") != 1 {
+			t.Errorf("the log is %q, want one line that is not a warning", log)
+		}
+	})
+}
+
 func TestFindings_ignoresOrdinaryErrors(t *testing.T) {
 	t.Parallel()
 	for name, interrupt := range map[string]func(f *fixture){
