@@ -8,6 +8,7 @@ import (
 
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/pgcluster/internal/postmaster"
+	"github.com/xpd-platform/xpd/pgcluster/internal/wal"
 )
 
 // A standby whose upstream no longer has the next WAL catches up from the backup repository. The agent copies the segments into pg_wal
@@ -34,7 +35,7 @@ func (j *joiner) repairStream(ctx context.Context, o pgcluster.Order, repair *st
 	walIsGone := slices.ContainsFunc(j.dialer.version().WALGone, repair.log.Contains)
 	// Such a node has the history file of an abandoned timeline, which PostgreSQL will not leave.
 	wrongTimeline := isStandbySite && repair.log.Contains("is not a child of database system timeline")
-	position := j.publisher.Report().Position.LSN
+	position := j.findNextWAL(repair.log)
 	if repair.stuckRounds++; position != repair.position || (!walIsGone && !wrongTimeline) {
 		repair.stuckRounds = 0
 	}
@@ -49,6 +50,21 @@ func (j *joiner) repairStream(ctx context.Context, o pgcluster.Order, repair *st
 	}
 	repair.log, repair.position = j.postmaster.MarkLog(), position
 	return repair.stuckRounds >= maxStuckRounds
+}
+
+// findNextWAL returns the position from which the server needs WAL. A rewound server accepts no connections until it has replayed the WAL up
+// to the time of the rewind, so only its log has that position.
+func (j *joiner) findNextWAL(log postmaster.LogOffset) pgcluster.LSN {
+	if r := j.publisher.Report(); r.Running() {
+		return r.Position.LSN
+	}
+	return j.wal.StartOf(log.WordAfter("requested WAL segment "))
+}
+
+// cloneForLackOfWAL is the last resort after repairStream.
+func (j *joiner) cloneForLackOfWAL(ctx context.Context, o pgcluster.Order) error {
+	j.log.WarnContext(ctx, "cloning, because the node cannot get the WAL that it needs", "upstream", o.Upstream)
+	return j.rewindOrClone(ctx, o, wal.Clone)
 }
 
 // fetchArchivedWAL copies the next WAL from the backup repository, where the server finds it when it retries.

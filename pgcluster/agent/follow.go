@@ -241,7 +241,7 @@ func (j *joiner) attach(o pgcluster.Order) error {
 
 // startAttached starts a standby that streams from the upstream as soon as it has replayed its local WAL. This is safe
 // even if the local WAL has diverged, because the upstream refuses to stream from a position outside its history.
-// If the server's log shows that the WAL has diverged, or that the upstream no longer has the needed WAL, it rewinds or clones.
+// If the server's log shows that the WAL has diverged, it rewinds. If the needed WAL is gone from the repository too, it clones.
 func (j *joiner) startAttached(ctx context.Context, o pgcluster.Order) error {
 	j.publisher.setStep("starting as a standby of " + string(o.Upstream))
 	if err := j.data.MarkStandby(); err != nil {
@@ -251,6 +251,7 @@ func (j *joiner) startAttached(ctx context.Context, o pgcluster.Order) error {
 		return err
 	}
 	mark := j.postmaster.MarkLog()
+	repair := streamRepair{log: mark}
 	if err := j.server.launchIfDown(ctx); err != nil {
 		return err
 	}
@@ -265,10 +266,8 @@ func (j *joiner) startAttached(ctx context.Context, o pgcluster.Order) error {
 			return j.rewindOrClone(ctx, o, wal.Rewind)
 		case errors.Is(err, postmaster.ErrExited):
 			return err
-		case slices.ContainsFunc(j.dialer.version().WALGone, mark.Contains):
-			return j.rewindOrClone(ctx, o, wal.Clone)
-		case mark.Contains(slotInUse):
-			j.evictFormerRelay(ctx, o)
+		case j.repairStream(ctx, o, &repair):
+			return j.cloneForLackOfWAL(ctx, o)
 		}
 	}
 }
@@ -312,7 +311,7 @@ func (j *joiner) followFromRunning(ctx context.Context, o pgcluster.Order) error
 			return err
 		}
 		if j.repairStream(ctx, o, &repair) {
-			return j.rewindOrClone(ctx, o, wal.Clone)
+			return j.cloneForLackOfWAL(ctx, o)
 		}
 		if method, err = j.chooseRejoinMethod(ctx, o); err != nil {
 			return err

@@ -19,13 +19,7 @@ import (
 func TestF41_StandbyCatchesUpFromTheRepository(t *testing.T) {
 	t.Parallel()
 	slow(t)
-	b := newBed(t, localcluster.Options{Settings: []string{
-		"archive_mode=on", "max_slot_wal_keep_size=16MB", "wal_keep_size=0", "max_wal_size=32MB", "min_wal_size=32MB",
-	}}).start()
-	repository := b.makeRepositoryDir()
-	b.pgctl("backup", "set", "-y", "--test-every=0", "--repository", repository)
-	b.awaitAnyBackup(time.Time{})
-
+	b, repository := startWithLittleWAL(t)
 	standby := b.findStandby()
 	before := b.statData(standby)
 	b.loseSlot(standby, repository, "first")
@@ -53,6 +47,38 @@ func TestF41_StandbyCatchesUpFromTheRepository(t *testing.T) {
 	}
 }
 
+// A crashed primary is rewound, and then needs the WAL since the failover before it accepts connections.
+func TestF41_RewoundPrimaryCatchesUpFromTheRepository(t *testing.T) {
+	t.Parallel()
+	slow(t)
+	b, repository := startWithLittleWAL(t)
+	former := b.primary()
+	before := b.statData(former)
+	b.loseSlot(former, repository, "first")
+	testkit.NoError(t, b.StartNode(former))
+	b.ready()
+	if !os.SameFile(before, b.statData(former)) {
+		t.Errorf("%s was cloned, although the repository has its WAL", former)
+	}
+	b.pgctl("switchover", "-y", "--to", string(former))
+	b.ready()
+	if got := queryNode[string](b, former, ordersSQL); got != "first" || b.primary() != former {
+		t.Errorf("the primary is %s, and %s has the orders %q", b.primary(), former, got)
+	}
+}
+
+// startWithLittleWAL starts a cluster with backups, whose slots keep only four segments.
+func startWithLittleWAL(t *testing.T) (b *bed, repository string) {
+	t.Helper()
+	b = newBed(t, localcluster.Options{Settings: []string{
+		"archive_mode=on", "max_slot_wal_keep_size=16MB", "wal_keep_size=0", "max_wal_size=32MB", "min_wal_size=32MB",
+	}}).start()
+	repository = b.makeRepositoryDir()
+	b.pgctl("backup", "set", "-y", "--test-every=0", "--repository", repository)
+	b.awaitAnyBackup(time.Time{})
+	return b, repository
+}
+
 // slow has the name by which the check of the fault table recognizes a slow test.
 func slow(t *testing.T) {
 	t.Helper()
@@ -68,11 +94,12 @@ func (b *bed) statData(id pgcluster.NodeID) os.FileInfo {
 	return testkit.Must(os.Stat(filepath.Join(b.Dir(), string(id), "pg", "data")))(b.t)
 }
 
-// loseSlot kills a standby, inserts orders, and writes WAL until the primary has removed the next segment. It returns the archived
+// loseSlot kills a node, inserts orders, and writes WAL until the primary has removed the next segment. It returns the archived
 // file of that segment.
-func (b *bed) loseSlot(standby pgcluster.NodeID, repository, orders string) (file string) {
+func (b *bed) loseSlot(node pgcluster.NodeID, repository, orders string) (file string) {
 	b.t.Helper()
-	testkit.NoError(b.t, b.KillNode(b.timeoutContext(), standby))
+	testkit.NoError(b.t, b.KillNode(b.timeoutContext(), node))
+	b.await("a primary other than "+string(node), func() bool { return b.primary() != node })
 	b.insertOrders(orders)
 	segment := b.switchWAL()
 	b.await("the removal of "+segment, func() bool {

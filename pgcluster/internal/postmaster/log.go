@@ -91,6 +91,19 @@ func (p *Postmaster) MarkLog() LogOffset {
 // reliable.
 func (m LogOffset) Contains(text string) bool { return bytes.Contains(m.read(), []byte(text)) }
 
+// WordAfter returns the word that follows the last occurrence of text after offset m, or "".
+func (m LogOffset) WordAfter(text string) string {
+	logged := m.read()
+	at := bytes.LastIndex(logged, []byte(text))
+	if at < 0 {
+		return ""
+	}
+	for word := range bytes.FieldsSeq(logged[at+len(text):]) {
+		return string(word)
+	}
+	return ""
+}
+
 // hasShutdownRequest reports whether the postmaster with this PID has logged a shutdown request. Lines from other
 // servers and from sessions are ignored.
 func (m LogOffset) hasShutdownRequest(pid int) bool {

@@ -117,6 +117,16 @@ func (d Dir) Segments() ([]Segment, error) {
 	return segments, nil
 }
 
+// StartOf returns where the segment with this name begins, or 0 if the name or the segment size is unknown. The segment need not be in d.
+func (d Dir) StartOf(name string) pgcluster.LSN {
+	segments, _ := d.Segments()
+	if len(segments) == 0 {
+		return 0
+	}
+	s, _ := ParseSegment(name, segments[0].Size)
+	return s.start()
+}
+
 // segmentSize returns the segment size from a segment's header, or 0 if the header was never written.
 func (d Dir) segmentSize(path string) uint64 {
 	f, err := d.Owner.Open(path)
