@@ -82,10 +82,11 @@ DELETE FROM columnar_copy WHERE system <> ` + systemSQL + `;
 DELETE FROM change_log WHERE xid >= pg_snapshot_xmin(pg_current_snapshot()) AND NOT EXISTS (SELECT FROM columnar_copy)`
 
 // register records a new copy of a node, and returns its ID. From then on, Prune keeps the changes that the copy needs.
+// A new copy counts as a change, because its cause may be a change that bypassed the triggers, which stored results must not miss.
 func register(ctx context.Context, db pgtx.Writer, node string) (id string, err error) {
 	newID := rand.Text()
 	return newID, pgtx.Write(ctx, db, func(ctx context.Context, tx pgx.Tx) error {
-		if _, err := tx.Exec(ctx, forgetOtherSystemsSQL); err != nil {
+		if _, err := tx.Exec(ctx, forgetOtherSystemsSQL+`; UPDATE change_tally SET total = total + 1`); err != nil {
 			return err
 		}
 		_, err := tx.Exec(ctx, `

@@ -51,6 +51,19 @@ func TestCountChanges_equalsTheCommittedRows(t *testing.T) {
 	}
 }
 
+// A stored result with the earlier count would claim to be current, although the new copy may have other rows.
+func TestCountChanges_growsWithANewCopy(t *testing.T) {
+	t.Parallel()
+	h := newHarness(t)
+	for range 2 {
+		before := h.countChanges()
+		testkit.Must(register(t.Context(), h.o.DB, "n1"))(t)
+		if after := h.countChanges(); after <= before {
+			t.Errorf("a new copy changes the count from %d to %d", before, after)
+		}
+	}
+}
+
 // After a major upgrade, the stored snapshot can cover the transactions of the next years.
 func TestCountChanges_followsALogicalCopy(t *testing.T) {
 	t.Parallel()
