@@ -251,7 +251,7 @@ func (p *eventParser) parse(row tabular.Row) ([]client.ImportedEvent, error) {
 		return nil, err
 	}
 	if happened {
-		if err := p.readChangeTime(fields, &purchase); err != nil {
+		if err := p.readChangeTime(row, &purchase); err != nil {
 			return nil, err
 		}
 		events = append(events, purchase)

@@ -26,6 +26,7 @@ type propertyColumns struct {
 	mapped map[string]bool  // properties that are mapped to another field, such as the unit
 
 	mappedIndexes []int // the columns that are mapped to other fields
+	readsRejects  bool  // the file is the rejects file of an earlier import
 
 	mark cells.Mark // the configured decimal mark
 
@@ -48,6 +49,7 @@ type propertyColumn struct {
 // fields. The columns in requested are properties regardless of their names.
 func newPropertyColumns(t *tabular.Table, mappedColumns, requested []string, mark cells.Mark) (*propertyColumns, error) {
 	p := &propertyColumns{object: -1, mark: mark, mapped: map[string]bool{}, found: map[string]bool{}, keptAsText: map[string]string{}}
+	_, p.readsRejects = metadataColumns(t.Header)
 	for _, name := range mappedColumns {
 		if index, err := findOptional(t, name); err == nil {
 			p.mappedIndexes = append(p.mappedIndexes, index)
@@ -110,8 +112,8 @@ func (p *propertyColumns) read(row tabular.Row, item string) map[string]experime
 }
 
 // listCleared returns the properties for which the file has a column, although a line with the given properties has no value.
-func (p *propertyColumns) listCleared(properties map[string]experiment.Value) (names []string) {
-	if p.object >= 0 {
+func (p *propertyColumns) listCleared(row tabular.Row, properties map[string]experiment.Value) (names []string) {
+	if p.hasObject(row) {
 		return []string{experiment.AllProperties}
 	}
 	for _, c := range p.single {
@@ -120,6 +122,16 @@ func (p *propertyColumns) listCleared(properties map[string]experiment.Value) (n
 		}
 	}
 	return names
+}
+
+// hasObject reports whether a row has propertiesColumn, possibly empty. The header of a JSON file always has that column, and so does
+// the rejects file of such a file, which cannot tell an omitted cell from an empty one.
+func (p *propertyColumns) hasObject(row tabular.Row) bool {
+	if p.object < 0 {
+		return false
+	}
+	isOmitted := p.object < len(row.Omitted) && row.Omitted[p.object]
+	return row.Fields[p.object] != "" || !isOmitted && !p.readsRejects
 }
 
 // repeatsMember reports whether a cell only repeats one of the members of propertiesColumn, which has the original type.

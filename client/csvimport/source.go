@@ -90,7 +90,7 @@ func openWithLateColumns[R any](ctx context.Context, o Options, p plan[R], late 
 	}
 	var err error
 	s.Table, err = tabular.Open(in, tabular.Options{
-		Columns: p.columns, Later: late, Objects: p.objects, Canceled: ctx.Err, Needed: p.needsColumn,
+		Columns: p.columns, Later: slices.Concat(late, p.objects), Objects: p.objects, Canceled: ctx.Err, Needed: p.needsColumn,
 		Separator: o.Format.Separator, Encoding: o.Format.Encoding, Sheet: o.Format.Sheet, ColumnNames: splitList(o.Format.ColumnNames),
 		FillMerged: splitList(o.Format.FillMerged), NullValues: splitList(o.Format.NullValues),
 	})

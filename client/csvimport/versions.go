@@ -25,7 +25,8 @@ func (e Events) validateVersions() error {
 
 // readChangeTime makes a purchase a version of its order, if the file has a column for the time of change. An empty cell means the
 // time of placing. If the column is the time of placing itself, the line replaces its order's history. A refund and a purchase without an order ID have no versions.
-func (p *eventParser) readChangeTime(fields []string, purchase *client.ImportedEvent) (err error) {
+func (p *eventParser) readChangeTime(row tabular.Row, purchase *client.ImportedEvent) (err error) {
+	fields := row.Fields
 	if p.changedAt.index < 0 || *purchase.ItemsTotal < 0 {
 		return nil
 	}
@@ -41,7 +42,7 @@ func (p *eventParser) readChangeTime(fields []string, purchase *client.ImportedE
 		p.audit.Add("column "+p.changedAt.name, ignored.Reason{Because: "the purchase has no order ID"}, "")
 	}
 	if !purchase.ChangedAt.IsZero() {
-		purchase.ClearedProperties = p.properties.listCleared(purchase.Properties)
+		purchase.ClearedProperties = p.properties.listCleared(row, purchase.Properties)
 	}
 	return err
 }

@@ -101,3 +101,22 @@ func TestImportEvents_rejectsAFutureTimeOfChange(t *testing.T) {
 		}
 	}
 }
+
+func TestImportEvents_jsonRowKeepsThePropertiesThatItOmits(t *testing.T) {
+	t.Parallel()
+	const order = `{"user":"a","event":"purchase","id":1,"order":7,"at":"2026-01-13 10:00",`
+	for members, want := range map[string]int64{``: 2, `,"properties":null`: 1, `,"properties":{}`: 1, `,"properties":{"size":3}`: 1} {
+		s := serve(t)
+		for _, row := range []string{
+			order + `"amount":"5.00","changed":"2026-01-13 10:00","properties":{"category":"shoes"}}`,
+			order + `"amount":"4.00","changed":"2026-01-14 10:00"` + members + `}`,
+		} {
+			if _, err := csvimport.ImportEvents(t.Context(), s.Client, writeInput(t, row), versionedEvents()); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if got := s.count(t, `SELECT count(*) FROM event WHERE properties ->> 'category' = 'shoes'`); got != want {
+			t.Errorf("after a change with %q, %d versions have the category, want %d", members, got, want)
+		}
+	}
+}
