@@ -72,6 +72,15 @@ func processState(pid int) string {
 	return string(stat[nameEnd+2])
 }
 
+// lacksHandler reports whether a process exists and does not catch a signal.
+func lacksHandler(pid int, sig syscall.Signal) bool {
+	status, _ := os.ReadFile(filepath.Join("/proc", strconv.Itoa(pid), "status"))
+	_, rest, _ := strings.Cut(string(status), "\nSigCgt:\t")
+	mask, _, _ := strings.Cut(rest, "\n")
+	caught, err := strconv.ParseUint(mask, 16, 64)
+	return err == nil && caught&(1<<(sig-1)) == 0
+}
+
 func isWithin(path, dir string) bool {
 	return path == dir || strings.HasPrefix(path, dir+"/")
 }

@@ -82,8 +82,12 @@ func (s *Server) Signal(sig syscall.Signal) error {
 	return sendErr
 }
 
-// Reload has the server read its configuration again.
+// Reload has the server read its configuration again. A new server gets no signal, which would kill the server: PostgreSQL installs its
+// handlers before it reads the configuration for the first time.
 func (s *Server) Reload() error {
+	if lacksHandler(s.PID, syscall.SIGHUP) {
+		return nil
+	}
 	if err := s.Signal(syscall.SIGHUP); err != nil {
 		return fmt.Errorf("reload PostgreSQL: %w", err)
 	}

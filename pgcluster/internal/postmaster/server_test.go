@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"syscall"
 	"testing"
@@ -23,6 +24,25 @@ func TestServer_doesNotSignalReapedProcess(t *testing.T) {
 	}
 	if err := s.Signal(syscall.SIGCONT); !errors.Is(err, ErrExited) {
 		t.Errorf("Signal() = %v, want ErrExited", err)
+	}
+}
+
+// SIGHUP would kill a server that has just been started.
+func TestServer_Reload_sparesAProcessWithoutAHandler(t *testing.T) {
+	t.Parallel()
+	process := exec.CommandContext(t.Context(), "sleep", "600")
+	if err := process.Start(); err != nil {
+		t.Fatal(err)
+	}
+	s, err := newServer(process.Process.Pid, LogOffset{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := errors.Join(s.Reload(), s.Signal(syscall.SIGTERM)); err != nil {
+		t.Error(err)
+	}
+	if err := process.Wait(); err == nil || err.Error() != "signal: terminated" {
+		t.Errorf("the process has ended with %v, want SIGTERM", err)
 	}
 }
 
