@@ -46,10 +46,15 @@ func RunSubject(id int32) string {
 	return strconv.Itoa(int(id))
 }
 
+// ChangesSQL is the count of changed rows. While a trigger of the change log is disabled, any row can change at any time, so the count
+// then grows with the clock.
+const ChangesSQL = `(SELECT count_changes() + CASE WHEN count(*) > 0 THEN extract(epoch FROM now())::bigint ELSE 0 END
+	FROM pg_trigger WHERE tgfoid = 'log_change'::regproc AND tgenabled NOT IN ('O', 'A'))`
+
 // Observe returns a copy of list in which Seen describes the snapshot of tx, and the snapshot's count of changed rows.
 func Observe(ctx context.Context, tx pgx.Tx, list []Input) (seen []Input, changes int64, err error) {
 	var latest map[Kind]int64
-	err = tx.QueryRow(ctx, `SELECT json_object_agg(kind, no), count_changes() FROM (SELECT kind, max(no) AS no FROM input_change GROUP BY kind) latest`).
+	err = tx.QueryRow(ctx, `SELECT json_object_agg(kind, no), `+ChangesSQL+` FROM (SELECT kind, max(no) AS no FROM input_change GROUP BY kind) latest`).
 		Scan(&latest, &changes)
 	if err != nil {
 		return nil, 0, fmt.Errorf("read the latest changes of the inputs: %w", err)

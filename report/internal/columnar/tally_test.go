@@ -6,6 +6,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/xpd-platform/xpd/internal/inputs"
 	"github.com/xpd-platform/xpd/internal/testkit"
 )
 
@@ -60,6 +61,20 @@ func TestCountChanges_growsWithANewCopy(t *testing.T) {
 		testkit.Must(register(t.Context(), h.o.DB, "n1"))(t)
 		if after := h.countChanges(); after <= before {
 			t.Errorf("a new copy changes the count from %d to %d", before, after)
+		}
+	}
+}
+
+// A stored result must not count as unchanged while changes can bypass the log.
+func TestChangesSQL_differsWhileATriggerIsDisabled(t *testing.T) {
+	t.Parallel()
+	h := newHarness(t)
+	for statement, isCounted := range map[string]bool{`ALTER TABLE event DISABLE TRIGGER USER`: false, `ALTER TABLE event ENABLE TRIGGER USER`: true} {
+		h.exec(statement)
+		var changes int64
+		testkit.NoError(t, h.pool.QueryRow(t.Context(), `SELECT `+inputs.ChangesSQL).Scan(&changes))
+		if (changes == h.countChanges()) != isCounted {
+			t.Errorf("after %s, the number is %d, and the log has %d changes", statement, changes, h.countChanges())
 		}
 	}
 }

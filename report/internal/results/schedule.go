@@ -17,7 +17,7 @@ import (
 // as a year ago. A row without facts has expired.
 const stateSQL = `coalesce(facts, '{}'), coalesce(refresh_after, '0'), now() - greatest(computed_at, now() - interval '365 days'),
 	now() - greatest(requested_at, now() - interval '365 days'), now() - greatest(viewed_at, now() - interval '365 days'),
-	changed_at IS NOT NULL, coalesce(now() - changed_at, '0'), coalesce(early_refreshes, 0), (SELECT count_changes())`
+	changed_at IS NOT NULL, coalesce(now() - changed_at, '0'), coalesce(early_refreshes, 0), ` + inputs.ChangesSQL
 
 // scanState scans the columns of stateSQL, which the query's other columns follow.
 func scanState(row pgx.Row, others ...any) (s refresh.State, changes int64, err error) {
