@@ -92,7 +92,9 @@ func (r *reading) buildReport(ctx context.Context, e experiment.Experiment, isFr
 		if result, err = r.readResults(ctx, req, &out); err != nil || out.MovedOut {
 			return err
 		}
-		return findUncountedEvents(ctx, req.events, e, *cmp.Or(pace.First, &e.Run.StartedAt), &out)
+		uncounted, err := req.events.FindUncounted(ctx, e, *cmp.Or(pace.First, &e.Run.StartedAt))
+		uncounted.CopyTo(&out)
+		return err
 	})
 	if err != nil {
 		return out, err

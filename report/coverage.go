@@ -65,25 +65,12 @@ func (c coverage) warnOfUncountedEvents(ctx context.Context, req reportRequest) 
 	if err == nil {
 		r.MissingHistory, err = c.findMissingHistory(ctx, req)
 	}
-	if err == nil {
-		err = findUncountedEvents(ctx, req.events, req.e, first, &r)
+	if err != nil {
+		return nil, err
 	}
+	uncounted, err := req.events.FindUncounted(ctx, req.e, first)
+	uncounted.CopyTo(&r)
 	return r.UncountedEventWarnings(), err
-}
-
-// findUncountedEvents sets the fields of out that describe events which e's metrics cannot use.
-func findUncountedEvents(ctx context.Context, events eventsql.Scope, e experiment.Experiment, firstExposure time.Time, out *content.Report) (err error) {
-	if out.LateHistory, err = events.FindLateHistory(ctx, e); err != nil {
-		return err
-	}
-	if out.IgnoredCorrections, err = events.FindIgnoredCorrections(ctx, e); err != nil {
-		return err
-	}
-	if out.DoubtfulConditions, err = events.FindDoubtfulConditions(ctx, e); err != nil {
-		return err
-	}
-	out.OtherUnitTypes, err = events.FindOtherUnitTypes(ctx, e, firstExposure)
-	return err
 }
 
 // checkBreakdown describes when the breakdown's property became known. A unit's value can come from any earlier event, so all

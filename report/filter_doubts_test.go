@@ -46,6 +46,12 @@ func TestFilter_warnsOfConditionsThatMissValues(t *testing.T) {
 		if diff := cmp.Diff(want, got); diff != "" {
 			s.t.Errorf("the doubtful conditions (-want +got):\n%s", diff)
 		}
+		s.advanceClock(time.Hour)
+		s.moveToState(experiment.StateStopped)
+		s.moveEventsOut()
+		if final := s.readCurrentReport(); !final.MovedOut || !cmp.Equal(final.DoubtfulConditions, r.DoubtfulConditions) {
+			s.t.Errorf("after the archiving (%t), the doubtful conditions are %v", final.MovedOut, final.DoubtfulConditions)
+		}
 		expectText(s.t, r, "The filter of m0 tests the property prise, which no view event", `price, which is "1,200" in some view events. That is not a number`)
 	})
 }

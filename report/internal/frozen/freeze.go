@@ -60,6 +60,9 @@ func Compute(ctx context.Context, v eventsql.View, e experiment.Experiment, star
 	if r.Checks, err = s.Check(ctx, e, analysis.CountExposed(r.Counts)); err != nil {
 		return nil, err
 	}
+	if r.Uncounted, err = s.FindUncounted(ctx, e, first); err != nil {
+		return nil, err
+	}
 	known, _, err := interim.Compute(ctx, s, e, content.Settings{}, r.Through)
 	if !analysis.GoalsLackEvents(e, r.Missing) {
 		r.analyses = known.Analyses

@@ -22,6 +22,7 @@ import (
 // Result holds everything that the standard report of a frozen run needs. Its JSON form is stored.
 type Result struct {
 	analysis.Recording
+	eventsql.Uncounted
 
 	Since  time.Time       `json:"since,omitzero"` // the time of the earliest events that the run needs; zero if release 0.2 froze the run
 	Checks *content.Checks `json:"checks,omitempty"`
@@ -120,6 +121,7 @@ func (r *Result) Fill(
 	ctx context.Context, tx pgx.Tx, e experiment.Experiment, weights []analysis.Weight, settings content.Settings, out *content.Report,
 ) (*analysis.Design, error) {
 	out.Watermark, out.MovedOut, out.Missing, out.Checks, e.Metrics = r.Through.UTC(), true, r.Missing, r.Checks, r.NamedMetrics(e)
+	r.CopyTo(out)
 	known, err := r.readAnalyses(ctx, tx, e)
 	if err != nil {
 		return nil, err

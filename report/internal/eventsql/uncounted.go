@@ -1,0 +1,37 @@
+package eventsql
+
+import (
+	"context"
+	"time"
+
+	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/report/content"
+)
+
+// Uncounted describes the events that an experiment's metrics cannot use. A final result stores its JSON form.
+type Uncounted struct {
+	LateHistory        *content.LateHistory        `json:"late_history,omitempty"`
+	IgnoredCorrections []content.IgnoredCorrection `json:"ignored_corrections,omitempty"`
+	DoubtfulConditions []content.DoubtfulCondition `json:"doubtful_conditions,omitempty"`
+	OtherUnitTypes     []content.OtherUnitType     `json:"other_unit_types,omitempty"`
+}
+
+// FindUncounted examines the events for the metrics of e.
+func (s Scope) FindUncounted(ctx context.Context, e experiment.Experiment, firstExposure time.Time) (u Uncounted, err error) {
+	if u.LateHistory, err = s.FindLateHistory(ctx, e); err != nil {
+		return u, err
+	}
+	if u.IgnoredCorrections, err = s.FindIgnoredCorrections(ctx, e); err != nil {
+		return u, err
+	}
+	if u.DoubtfulConditions, err = s.FindDoubtfulConditions(ctx, e); err != nil {
+		return u, err
+	}
+	u.OtherUnitTypes, err = s.FindOtherUnitTypes(ctx, e, firstExposure)
+	return u, err
+}
+
+// CopyTo sets the fields of the same names in a report.
+func (u Uncounted) CopyTo(r *content.Report) {
+	r.LateHistory, r.IgnoredCorrections, r.DoubtfulConditions, r.OtherUnitTypes = u.LateHistory, u.IgnoredCorrections, u.DoubtfulConditions, u.OtherUnitTypes
+}
