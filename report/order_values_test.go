@@ -4,6 +4,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/google/uuid"
+
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/internal/testkit"
 )
@@ -76,4 +78,30 @@ func TestOrders_haveNoBuyerAfterTheirPurchaseIsVoided(t *testing.T) {
 	}
 	s.advanceClock(time.Hour)
 	s.expectReport("0/2 0/1")
+}
+
+// An application often sends a refund with the time of its order.
+func TestOrders_dateARefundByItsSendingIfItRepeatsTheOrdersTime(t *testing.T) {
+	t.Parallel()
+	withSales := func(d *experiment.Definition) {
+		d.Metrics = []experiment.Metric{{Key: "sales", Kind: experiment.MetricSales, Event: "purchase"}}
+	}
+	runOnBothEngines(t, withSales, func(s *story) {
+		s.runStore(s.t)
+		s.exposeNewUnits("b", 1)
+		id, placed := s.exposeNewUnits("a", 1)[0], s.now().Add(time.Minute)
+		send := func(at time.Time, total int64) {
+			s.advanceClock(time.Hour)
+			e := newOrder(id, "1", at, total)
+			e.ID = experiment.EventID(uuid.New())
+			testkit.Must(s.Record(s.t.Context(), []experiment.Event{e}))(s.t)
+			s.advanceClock(time.Hour)
+		}
+		send(placed, 1000)
+		send(placed, -1)
+		s.moveToState(experiment.StateStopped)
+		send(placed, -20)
+		send(placed.Add(time.Minute), -300) // The refund has only been delayed.
+		s.expectValues(699)
+	})
 }

@@ -17,7 +17,8 @@ const (
 
 	// isUnsequencedSQL is true for a total whose arrival says nothing about its age: the total has no creation stamp, and is not a
 	// version or the row of a file, which have UUIDs of version 5.
-	isUnsequencedSQL = `is_unstamped AND valid_from IS NULL AND substr(id::text, 15, 1) <> '5'`
+	isUnsequencedSQL = `is_unstamped AND valid_from IS NULL AND ` + isNotFromFileSQL
+	isNotFromFileSQL = `substr(id::text, 15, 1) <> '5'`
 
 	// effectiveTimeSQL is when the event e took effect. For a version of an order, occurred_at is when the order was placed.
 	effectiveTimeSQL = `coalesce(e.valid_from, e.occurred_at)`
@@ -28,7 +29,7 @@ const (
 	orderAtCutoffSQL = orderKeySQL + `, is_late`
 )
 
-// The times by which a total that repeats an earlier total's timestamp is recognized.
+// The times by which an event that repeats an earlier total's timestamp is recognized.
 const (
 	// RepeatedWithin is the largest difference between two timestamps that count as equal. Many exports drop the fraction of a second.
 	RepeatedWithin = time.Second - time.Microsecond
@@ -73,8 +74,8 @@ func isAfterCutoffSQL(q *Query, s Scope, at string) string {
 }
 
 // lateChangesSQL adds the column is_late, which is true for an event that took effect after the cutoff. The column late says so for
-// an event's own time. A total that repeats the timestamp of an earlier total has no time of its own, and takes effect when it is sent,
-// unless it was sent together with the order's first total.
+// an event's own time. An event that repeats the timestamp of an earlier total has no time of its own, and takes effect when it is sent,
+// unless it was sent together with the order's first total. A file's refund keeps its time, because a file may have only dates.
 func lateChangesSQL(q *Query, s Scope, purchases string) string {
 	if !s.hasCutoff() {
 		return `SELECT *, late AS is_late FROM (` + purchases + `) dated`
@@ -85,18 +86,18 @@ func lateChangesSQL(q *Query, s Scope, purchases string) string {
 		WINDOW ` + alikeWindowSQL()
 }
 
-// repeatsTimeSQL is true for a total that takes effect when it is sent; see lateChangesSQL. It needs alikeWindowSQL.
+// repeatsTimeSQL is true for an event that takes effect when it is sent; see lateChangesSQL. It needs alikeWindowSQL.
 func repeatsTimeSQL(q *Query) string {
 	// A later version has the time of placing too, but the order's first total may arrive after that version.
 	const isLaterVersion = `NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from`
-	within, first := q.Arg(RepeatedWithin, "interval"), `min(sequence_at) FILTER (WHERE (`+isLaterVersion+`) IS NOT TRUE)`
-	return `items_total >= 0 AND valid_from IS NULL
+	within, first := q.Arg(RepeatedWithin, "interval"), `min(sequence_at) FILTER (WHERE items_total >= 0 AND (`+isLaterVersion+`) IS NOT TRUE)`
+	return `(items_total >= 0 OR ` + isNotFromFileSQL + `) AND valid_from IS NULL
 			AND sequence_at > ` + first + ` OVER (alike ORDER BY occurred_at RANGE BETWEEN ` + within + ` PRECEDING AND ` + within + ` FOLLOWING)
 			AND sequence_at > ` + first + ` OVER alike + ` + q.Arg(SentTogetherWithin, "interval")
 }
 
 func alikeWindowSQL() string {
-	return `alike AS (PARTITION BY ` + orderKeySQL + `, items_total >= 0, ` + trustSQL() + `)`
+	return `alike AS (PARTITION BY ` + orderKeySQL + `, ` + trustSQL() + `)`
 }
 
 // overruledSQL marks the purchase events that do not affect their order's amounts (overruled), for one of two reasons:

@@ -102,21 +102,23 @@ func isVersionSQL() string {
 // only lambdas refer to.
 func forceReadSQL(columns string) string { return `NOT ignore(` + columns + `)` }
 
-// lateChangesSQL is the equivalent of the function of the same name in package eventsql. It selects the names of the totals that repeat
+// lateChangesSQL is the equivalent of the function of the same name in package eventsql. It selects the names of the events that repeat
 // the timestamp of an earlier total, and were sent after the cutoff. purchases has the columns that ordersSQL describes, and ends with a WHERE clause.
 func lateChangesSQL(purchases, cutoff string) string {
 	return fmt.Sprintf(`
 SELECT name FROM (
-	SELECT name, sent_at, occurred_at, times, sents FROM (
-		SELECT exposed, min(sent) AS first_sent, groupArray(name) AS names, groupArray(dated) AS dateds, groupArray(occurred) AS times, groupArray(sent) AS sents
-		FROM %[1]s AND named AND amount >= 0 AND NOT (dated AND NOT unstamped AND t > occurred AND sent = t)
+	SELECT name, sent_at, occurred_at, times, sents, are_totals FROM (
+		SELECT exposed, minIf(sent, amount >= 0) AS first_sent, groupArray(name) AS names, groupArray(dated) AS dateds, groupArray(occurred) AS times,
+			groupArray(sent) AS sents, groupArray(amount >= 0) AS are_totals
+		FROM %[1]s AND named AND (amount >= 0 OR substring(name, 15, 1) != '5') AND NOT (dated AND NOT unstamped AND t > occurred AND sent = t)
 		GROUP BY person, exposed, beyond, order_name, trust
 		HAVING count() > 1 AND max(sent) > %[2]s
 	)
 	ARRAY JOIN names AS name, dateds AS is_dated, sents AS sent_at, times AS occurred_at
 	WHERE NOT is_dated AND sent_at > %[2]s AND sent_at > first_sent + %[3]d
 )
-WHERE arrayExists((x, r) -> greatest(x - occurred_at, occurred_at - x) <= %[4]d AND sent_at > r, times, sents) AND `+forceReadSQL(`occurred_at, sent_at`),
+WHERE arrayExists((x, r, is_total) -> is_total AND greatest(x - occurred_at, occurred_at - x) <= %[4]d AND sent_at > r, times, sents, are_totals)
+	AND `+forceReadSQL(`occurred_at, sent_at`),
 		purchases, cutoff, eventsql.SentTogetherWithin.Microseconds(), eventsql.RepeatedWithin.Microseconds())
 }
 

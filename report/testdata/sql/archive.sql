@@ -217,6 +217,39 @@ FROM (
 ) unit
 GROUP BY period, treatment, currency, is_capped;
 
+-- $4 = device, $5 = device, $6 = visit, $9 = -336h0m0s, $10 = -1m0s
+SELECT count(*) AS texts, count(text) AS known, min(CASE WHEN text <> '' AND NOT (text = ANY ($2::text[])) AND translate(trim(text), 'ABCDEFGHIJKLMNOPQRSTUVWXYZ', 'abcdefghijklmnopqrstuvwxyz') = ANY ($3::text[]) THEN text END) AS example
+FROM (SELECT DISTINCT (CASE WHEN e.properties ->> $4::text IS NOT NULL THEN (CASE jsonb_typeof(e.properties -> $5::text) WHEN 'number' THEN trim_scale((e.properties -> $5::text)::numeric)::text
+        ELSE e.properties ->> $5::text END) COLLATE "C" END) COLLATE "C" AS text FROM (
+    SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, e.occurred_at > $8::timestamptz AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.properties, e.value, e.items_total, e.discounts, e.currency
+    FROM event e JOIN (
+      SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
+        greatest(a.exposed_at, a.assigned_at) AS exposed
+      FROM (
+        SELECT *, unit_key AS id FROM (
+          SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
+          FROM assignment a
+          LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
+          WHERE a.run_id = $1 AND NOT EXISTS (SELECT 1 FROM alias m WHERE m.unit_key = a.unit_key)) s
+        UNION ALL
+        SELECT p.*, m.unit_key FROM (
+          SELECT person AS unit_key, treatment, version, min(assigned_at) AS assigned_at,
+            min(exposed_at) FILTER (WHERE had = treatment) AS exposed_at
+          FROM (
+            SELECT m.person, a.treatment AS had, a.assigned_at,
+              first_value(a.treatment) OVER age AS treatment, first_value(a.version) OVER age AS version,
+              CASE WHEN x.exposed_at IS NOT NULL THEN greatest(x.exposed_at, a.assigned_at) END AS exposed_at
+            FROM alias m
+            JOIN assignment a ON a.unit_key = m.unit_key
+            LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
+            WHERE a.run_id = $1
+            WINDOW age AS (PARTITION BY m.person ORDER BY a.assigned_at, a.treatment, a.version)
+          ) merged
+          GROUP BY person, treatment, version) p JOIN alias m ON m.person = p.unit_key
+      ) a
+      WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion UNION ALL SELECT m.person FROM (SELECT unit_key FROM exclusion) listed JOIN alias m USING (unit_key)) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1 UNION ALL SELECT m.person FROM (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1) listed JOIN alias m USING (unit_key)) AND greatest(a.exposed_at, a.assigned_at) <= $7::timestamptz) a ON a.id = e.unit_key
+    WHERE e.type = $6::text AND e.occurred_at >= a.exposed + $9::interval AND NOT (e.sender IS NOT DISTINCT FROM 3)) e WHERE NOT late AND occurred_at >= exposed + $10::interval) listed;
+
 INSERT INTO frozen_result AS stored (run_id, through, result) VALUES ($1, $2, $3)
 ON CONFLICT (run_id) DO UPDATE SET through = excluded.through, result = excluded.result WHERE stored.through < excluded.through;
 

@@ -1,6 +1,7 @@
 SELECT coalesce(facts, '{}'), coalesce(refresh_after, '0'), now() - greatest(computed_at, now() - interval '365 days'),
   now() - greatest(requested_at, now() - interval '365 days'), now() - greatest(viewed_at, now() - interval '365 days'),
-  changed_at IS NOT NULL, coalesce(now() - changed_at, '0'), coalesce(early_refreshes, 0), (SELECT count_changes()),
+  changed_at IS NOT NULL, coalesce(now() - changed_at, '0'), coalesce(early_refreshes, 0), (SELECT count_changes() + CASE WHEN count(*) > 0 THEN extract(epoch FROM now())::bigint ELSE 0 END
+  FROM pg_trigger WHERE tgfoid = 'log_change'::regproc AND tgenabled NOT IN ('O', 'A')),
   CASE WHEN basis = $2 AND NOT is_erased THEN result END, CASE WHEN claimed_until > now() THEN progress END,
   EXISTS (SELECT FROM report_result WHERE run_id = $3 AND result IS NOT NULL), (claimed_until > now()) IS TRUE, inputs, changed_at, is_erased
 FROM (SELECT $1::text AS key) wanted LEFT JOIN report_result USING (key), missed_changes(inputs);

@@ -57,4 +57,5 @@ WHERE no <= 200
 GROUP BY 1, 2
 ORDER BY 1, 3 DESC, 2;
 
-SELECT json_object_agg(kind, no), count_changes() FROM (SELECT kind, max(no) AS no FROM input_change GROUP BY kind) latest;
+SELECT json_object_agg(kind, no), (SELECT count_changes() + CASE WHEN count(*) > 0 THEN extract(epoch FROM now())::bigint ELSE 0 END
+  FROM pg_trigger WHERE tgfoid = 'log_change'::regproc AND tgenabled NOT IN ('O', 'A')) FROM (SELECT kind, max(no) AS no FROM input_change GROUP BY kind) latest;

@@ -92,11 +92,10 @@ func (p *purchaseSender) cancel(at time.Time) {
 // win against a cancellation.
 func (p *purchaseSender) correct(v shopmodel.Version) {
 	first, event := p.current.Versions[0], purchaseOf(v)
-	hasStamp := p.path.events == viaQueue || p.path.events == viaTrack
 	switch {
 	case p.last().Status != shopmodel.Paid || p.oneIn(2) || p.repeatsArchivedRow(v):
 		p.timestamp, v.ChangedAt = v.At, v.At
-	case hasStamp:
+	case p.hasStamps():
 		v.ChangedAt = v.At
 	case roundOf(v.At) == roundOf(first.At): // The total arrives together with the first total.
 		v.ChangedAt = p.timestamp
@@ -143,12 +142,20 @@ func (p *purchaseSender) move(v shopmodel.Version) {
 	p.current.Versions[0].ChangedAt = moved.ChangedAt
 }
 
+// sendRefund sends a refund with its own timestamp or, if a creation stamp dates the refund, sometimes with that of the last total.
 func (p *purchaseSender) sendRefund(r shopmodel.Refund) {
-	if p.current != nil {
-		p.current.Refunds = append(p.current.Refunds, r)
-		p.sendEvent(shopmodel.Event{At: r.At, User: p.last().Buyer, Type: shopmodel.Purchase, Value: r.Value, Amounts: r.Amounts}, r.At)
+	if p.current == nil {
+		return
 	}
+	p.current.Refunds = append(p.current.Refunds, r)
+	event := shopmodel.Event{At: r.At, User: p.last().Buyer, Type: shopmodel.Purchase, Value: r.Value, Amounts: r.Amounts}
+	if p.hasStamps() && p.oneIn(2) {
+		event.At = p.timestamp
+	}
+	p.sendEvent(event, r.At)
 }
+
+func (p *purchaseSender) hasStamps() bool { return p.path.events == viaQueue || p.path.events == viaTrack }
 
 func (p *purchaseSender) sendEvent(e shopmodel.Event, sentAt time.Time) {
 	p.send(message{Event: e, orderID: p.current.ID, sentAt: sentAt, via: p.path.events})
