@@ -40,6 +40,8 @@ func (j *joiner) repairStream(ctx context.Context, o pgcluster.Order, repair *st
 		repair.stuckRounds = 0
 	}
 	switch {
+	case walIsGone && j.mayHaveReplayedDivergedWAL(o):
+		return true
 	case walIsGone:
 		// The relay of a standby site may still obtain the WAL for the other nodes.
 		if err := j.fetchArchivedWAL(ctx, o, position); errors.Is(err, errors.ErrUnsupported) && !isStandbySite {
@@ -50,6 +52,13 @@ func (j *joiner) repairStream(ctx context.Context, o pgcluster.Order, repair *st
 	}
 	repair.log, repair.position = j.postmaster.MarkLog(), position
 	return repair.stuckRounds >= maxStuckRounds
+}
+
+// mayHaveReplayedDivergedWAL reports whether the server has started without the segment of a timeline switch. For a server that accepts
+// connections, chooseRejoinMethod has checked the position.
+func (j *joiner) mayHaveReplayedDivergedWAL(o pgcluster.Order) bool {
+	_, isMissing := j.wal.FindMissingSwitch(o.Lineage)
+	return isMissing && !j.publisher.Report().Running()
 }
 
 // findNextWAL returns the position from which the server needs WAL. A rewound server accepts no connections until it has replayed the WAL up

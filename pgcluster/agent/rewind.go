@@ -68,6 +68,9 @@ func (j *joiner) rewind(ctx context.Context, o pgcluster.Order) error {
 		return err
 	}
 	j.server.refreshStopped(ctx, false, "")
+	if at, isMissing := j.wal.FindMissingSwitch(o.Lineage); isMissing {
+		_ = j.fetchArchivedWAL(ctx, o, at) // Without that WAL, startAttached clones the node.
+	}
 	return j.startAttached(ctx, o)
 }
 

@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"syscall"
 	"testing"
 	"time"
 
@@ -54,7 +55,10 @@ func TestF41_RewoundPrimaryCatchesUpFromTheRepository(t *testing.T) {
 	b, repository := startWithLittleWAL(t)
 	former := b.primary()
 	before := b.statData(former)
-	b.loseSlot(former, repository, "first")
+	b.insertOrders("first")
+	b.sql("UPDATE public.orders SET what = what") // The timelines then fork in the middle of a segment.
+	b.diverge(former)
+	b.loseSlot(former, repository, "second")
 	testkit.NoError(t, b.StartNode(former))
 	b.ready()
 	if !os.SameFile(before, b.statData(former)) {
@@ -62,9 +66,18 @@ func TestF41_RewoundPrimaryCatchesUpFromTheRepository(t *testing.T) {
 	}
 	b.pgctl("switchover", "-y", "--to", string(former))
 	b.ready()
-	if got := queryNode[string](b, former, ordersSQL); got != "first" || b.primary() != former {
+	if got := queryNode[string](b, former, ordersSQL); got != "first second" || b.primary() != former {
 		t.Errorf("the primary is %s, and %s has the orders %q", b.primary(), former, got)
 	}
+}
+
+// diverge suspends the primary's WAL senders, and commits an order that no standby gets.
+func (b *bed) diverge(primary pgcluster.NodeID) {
+	b.t.Helper()
+	for _, pid := range queryNode[[]int](b, primary, "SELECT array_agg(pid) FROM pg_stat_replication") {
+		testkit.NoError(b.t, syscall.Kill(pid, syscall.SIGSTOP))
+	}
+	b.sql("SET synchronous_commit = local", "INSERT INTO public.orders (what) VALUES ('diverged')")
 }
 
 // startWithLittleWAL starts a cluster with backups, whose slots keep only four segments.

@@ -127,6 +127,28 @@ func (d Dir) StartOf(name string) pgcluster.LSN {
 	return s.start()
 }
 
+// FindMissingSwitch returns a timeline switch of l whose segment d has only from the old timeline. Recovery falls back to that file, and
+// would replay the diverged WAL that follows the switch.
+func (d Dir) FindMissingSwitch(l pgcluster.Lineage) (at pgcluster.LSN, found bool) {
+	segments, _ := d.Segments()
+	if len(segments) == 0 {
+		return 0, false
+	}
+	for i, change := range l {
+		old := segmentOf(change.Parent, change.At, segments[0].Size)
+		needed := old
+		for _, later := range l[i:] {
+			if later.At < old.End() {
+				needed.Timeline = later.Child
+			}
+		}
+		if old.hasPage(d, old.start()) && !needed.hasPage(d, old.start()) {
+			return change.At, true
+		}
+	}
+	return 0, false
+}
+
 // segmentSize returns the segment size from a segment's header, or 0 if the header was never written.
 func (d Dir) segmentSize(path string) uint64 {
 	f, err := d.Owner.Open(path)
