@@ -90,18 +90,20 @@ func TestOrders_dateARefundByItsSendingIfItRepeatsTheOrdersTime(t *testing.T) {
 		s.runStore(s.t)
 		s.exposeNewUnits("b", 1)
 		id, placed := s.exposeNewUnits("a", 1)[0], s.now().Add(time.Minute)
-		send := func(at time.Time, total int64) {
+		send := func(order string, at time.Time, total int64) {
 			s.advanceClock(time.Hour)
-			e := newOrder(id, "1", at, total)
+			e := newOrder(id, order, at, total)
 			e.ID = experiment.EventID(uuid.New())
 			testkit.Must(s.Record(s.t.Context(), []experiment.Event{e}))(s.t)
 			s.advanceClock(time.Hour)
 		}
-		send(placed, 1000)
-		send(placed, -1)
+		send("1", placed, 1000)
+		send("1", placed, -1)
 		s.moveToState(experiment.StateStopped)
-		send(placed, -20)
-		send(placed.Add(time.Minute), -300) // The refund has only been delayed.
-		s.expectValues(699)
+		send("1", placed, -20)
+		send("1", placed.Add(time.Minute), -300) // The refund has only been delayed.
+		send("2", placed, -4000)
+		send("2", placed, 50000) // A backfill counts, and follows its refund.
+		s.expectValues(50699)
 	})
 }

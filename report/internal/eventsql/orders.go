@@ -75,7 +75,8 @@ func isAfterCutoffSQL(q *Query, s Scope, at string) string {
 
 // lateChangesSQL adds the column is_late, which is true for an event that took effect after the cutoff. The column late says so for
 // an event's own time. An event that repeats the timestamp of an earlier total has no time of its own, and takes effect when it is sent,
-// unless it was sent together with the order's first total. A file's refund keeps its time, because a file may have only dates.
+// unless it was sent together with the order's first total. A refund can also precede the total whose time it repeats. A file's refund
+// keeps its time, because a file may have only dates.
 func lateChangesSQL(q *Query, s Scope, purchases string) string {
 	if !s.hasCutoff() {
 		return `SELECT *, late AS is_late FROM (` + purchases + `) dated`
@@ -91,9 +92,11 @@ func repeatsTimeSQL(q *Query) string {
 	// A later version has the time of placing too, but the order's first total may arrive after that version.
 	const isLaterVersion = `NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from`
 	within, first := q.Arg(RepeatedWithin, "interval"), `min(sequence_at) FILTER (WHERE items_total >= 0 AND (`+isLaterVersion+`) IS NOT TRUE)`
-	return `(items_total >= 0 OR ` + isNotFromFileSQL + `) AND valid_from IS NULL
-			AND sequence_at > ` + first + ` OVER (alike ORDER BY occurred_at RANGE BETWEEN ` + within + ` PRECEDING AND ` + within + ` FOLLOWING)
-			AND sequence_at > ` + first + ` OVER alike + ` + q.Arg(SentTogetherWithin, "interval")
+	firstAlike := first + ` OVER (alike ORDER BY occurred_at RANGE BETWEEN ` + within + ` PRECEDING AND ` + within + ` FOLLOWING)`
+	together := q.Arg(SentTogetherWithin, "interval")
+	followsFirst, precedesFirst := `sequence_at > `+first+` OVER alike + `+together, `sequence_at < `+first+` OVER alike - `+together
+	return `valid_from IS NULL AND CASE WHEN items_total >= 0 THEN sequence_at > ` + firstAlike + ` AND ` + followsFirst + `
+			ELSE ` + isNotFromFileSQL + ` AND ` + firstAlike + ` IS NOT NULL AND (` + followsFirst + ` OR ` + precedesFirst + `) END`
 }
 
 func alikeWindowSQL() string {

@@ -107,18 +107,18 @@ func forceReadSQL(columns string) string { return `NOT ignore(` + columns + `)` 
 func lateChangesSQL(purchases, cutoff string) string {
 	return fmt.Sprintf(`
 SELECT name FROM (
-	SELECT name, sent_at, occurred_at, times, sents, are_totals FROM (
+	SELECT name, sent_at, occurred_at, is_total, times, sents, are_totals FROM (
 		SELECT exposed, minIf(sent, amount >= 0) AS first_sent, groupArray(name) AS names, groupArray(dated) AS dateds, groupArray(occurred) AS times,
 			groupArray(sent) AS sents, groupArray(amount >= 0) AS are_totals
 		FROM %[1]s AND named AND (amount >= 0 OR substring(name, 15, 1) != '5') AND NOT (dated AND NOT unstamped AND t > occurred AND sent = t)
 		GROUP BY person, exposed, beyond, order_name, trust
 		HAVING count() > 1 AND max(sent) > %[2]s
 	)
-	ARRAY JOIN names AS name, dateds AS is_dated, sents AS sent_at, times AS occurred_at
-	WHERE NOT is_dated AND sent_at > %[2]s AND sent_at > first_sent + %[3]d
+	ARRAY JOIN names AS name, dateds AS is_dated, sents AS sent_at, times AS occurred_at, are_totals AS is_total
+	WHERE NOT is_dated AND sent_at > %[2]s AND (sent_at > first_sent + %[3]d OR NOT is_total AND sent_at < first_sent - %[3]d)
 )
-WHERE arrayExists((x, r, is_total) -> is_total AND greatest(x - occurred_at, occurred_at - x) <= %[4]d AND sent_at > r, times, sents, are_totals)
-	AND `+forceReadSQL(`occurred_at, sent_at`),
+WHERE arrayExists((x, r, a) -> a AND greatest(x - occurred_at, occurred_at - x) <= %[4]d AND (sent_at > r OR NOT is_total), times, sents, are_totals)
+	AND `+forceReadSQL(`occurred_at, sent_at, is_total`),
 		purchases, cutoff, eventsql.SentTogetherWithin.Microseconds(), eventsql.RepeatedWithin.Microseconds())
 }
 
