@@ -10,6 +10,7 @@ import (
 	"github.com/xpd-platform/xpd/internal/inputs"
 	"github.com/xpd-platform/xpd/report/content"
 	"github.com/xpd-platform/xpd/report/internal/analysis"
+	"github.com/xpd-platform/xpd/report/internal/refresh"
 	"github.com/xpd-platform/xpd/report/internal/results"
 )
 
@@ -84,6 +85,7 @@ func (r *Reporter) describeJob(ctx context.Context, req request) (job results.Jo
 		rd := &reading{Reporter: r, run: p.run, queries: p.queries, inputs: p.inputs, tracker: t}
 		rd.isGuarded = req.Guardrails != nil
 		started := r.o.Now()
+		rd.guardsNewRun = rd.isGuarded && started.Sub(p.reportsOn.Run.StartedAt) < refresh.YoungRun
 		value, units, err := p.compute(ctx, rd)
 		outcome := results.Outcome{Value: value, RefreshAfter: rd.chooseMinInterval(units), Inputs: rd.seen, Facts: rd.collectFacts(p, value, units, started)}
 		if err == nil && p.summarizes != nil && (outcome.RefreshAfter > 0 || req.Report.Afresh) {

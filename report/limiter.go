@@ -21,6 +21,9 @@ func newLimiter(running, waiting int) limiter {
 	return limiter{make(chan struct{}, running+waiting), make(chan struct{}, running)}
 }
 
+// isFull reports whether a call of run would have to wait.
+func (l limiter) isFull() bool { return len(l.running) == cap(l.running) }
+
 // run calls work once a slot is free. It returns experiment.ErrOverloaded if too many calls are waiting.
 func (l limiter) run(ctx context.Context, t *results.Tracker, work func() error) error {
 	select {

@@ -31,7 +31,7 @@ const reportTables = `alias, assignment, assignment_conflict, change_log, change
 	unlike_run, ` + gaps.Tables + `, ` + outbox.Tables
 
 // The engine gets little CPU time on a busy host. PostgreSQL therefore takes over the report of a small run if the engine has not finished
-// a statement for smallRunStall, or has made slow progress for smallRunTimeout.
+// a statement for smallRunStall, or has made slow progress for smallRunTimeout. In a large database, PostgreSQL would take minutes.
 const (
 	smallRunStall   = 2 * time.Second
 	smallRunTimeout = 8 * time.Second
@@ -51,8 +51,9 @@ type reading struct {
 	seen    []inputs.Input // the inputs as observed by the first successful read
 	changes int64          // the count of changed rows in that read
 
-	isGuarded bool         // a guardrail or a limit acts on the result
-	runAge    atomic.Int64 // the time since the run's first exposure, once a report has read that time
+	isGuarded    bool         // a guardrail or a limit acts on the result
+	guardsNewRun bool         // isGuarded, and the run has only just been started
+	runAge       atomic.Int64 // the time since the run's first exposure, once a report has read that time
 
 	// The following fields describe the latest attempt.
 	now    time.Time // the snapshot includes everything that was committed before this time
@@ -98,15 +99,16 @@ func (r *reading) withPauses(fill fillFunc) fillFunc {
 // because its report would take even longer on PostgreSQL, and would slow requests down.
 func (r *reading) tryEngine(ctx context.Context, isSmall func() bool, fill fillFunc) (isDone bool, err error) {
 	required := r.o.Engine.Required
-	onEngine, onProgress, cancel := limitSmallRun(ctx, isSmall)
+	isQuick := sync.OnceValue(func() bool { return isSmall() && r.ask(ctx, eventsql.HasFewExposures) }) // in PostgreSQL
+	onEngine, onProgress, cancel := limitSmallRun(ctx, isQuick)
 	defer cancel()
 	for failures := 0; onEngine.Err() == nil; {
 		status := r.copy.Status()
-		if status.Problem != nil || !status.IsReady() && isSmall() {
+		if status.Problem != nil || !status.IsReady() && isQuick() || status.IsBuilding() && isSmall() {
 			return required, status.Problem
 		}
 		if err = columnar.ErrBehind; status.IsReady() {
-			err = r.readEngine(onEngine, fill, onProgress, func() bool { return !r.isUrgent() && !isSmall() })
+			err = r.readEngine(onEngine, r.chooseEngineSlots(isSmall), fill, onProgress, func() bool { return !r.isUrgent() && !isSmall() })
 		} else {
 			r.tracker.Set(status.Stage, status.Share)
 		}
@@ -145,17 +147,30 @@ func limitSmallRun(ctx context.Context, isSmall func() bool) (limited context.Co
 	}
 }
 
-// isSmall reports whether PostgreSQL can compute the result quickly.
-func (r *Reporter) isSmall(ctx context.Context, run int32) (small bool) {
-	_ = pgtx.Read(ctx, r.o.DB, func(ctx context.Context, tx pgx.Tx) (err error) { // After an error, the run counts as large.
-		small, err = eventsql.IsSmall(ctx, tx, run)
-		return err
-	})
-	return small
+// isSmall reports whether a run has few units.
+func (r *Reporter) isSmall(ctx context.Context, run int32) bool {
+	return r.ask(ctx, func(ctx context.Context, tx pgx.Tx) (bool, error) { return eventsql.IsSmall(ctx, tx, run) })
 }
 
-func (r *reading) readEngine(ctx context.Context, fill fillFunc, onProgress func(), mayPause func() bool) error {
-	return r.withSlot(ctx, r.engineSlots, func() error {
+// ask returns the result of a query about the size of the data. After an error, the data count as large.
+func (r *Reporter) ask(ctx context.Context, query func(context.Context, pgx.Tx) (bool, error)) (answer bool) {
+	_ = pgtx.Read(ctx, r.o.DB, func(ctx context.Context, tx pgx.Tx) (err error) {
+		answer, err = query(ctx, tx)
+		return err
+	})
+	return answer
+}
+
+// chooseEngineSlots keeps small runs and the guardrails of new runs from waiting for large reports.
+func (r *reading) chooseEngineSlots(isSmall func() bool) limiter {
+	if r.engineSlots.isFull() && (r.guardsNewRun || isSmall()) {
+		return r.spareEngineSlot
+	}
+	return r.engineSlots
+}
+
+func (r *reading) readEngine(ctx context.Context, slots limiter, fill fillFunc, onProgress func(), mayPause func() bool) error {
+	return r.withSlot(ctx, slots, func() error {
 		return r.o.DB.Read(ctx, func(ctx context.Context, c *pgx.Conn) error {
 			var view eventsql.View
 			snapshot := func(use func(pgx.Tx) error) error {

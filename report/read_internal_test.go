@@ -38,3 +38,18 @@ func TestLimitSmallRun(t *testing.T) {
 		})
 	}
 }
+
+func TestChooseEngineSlots_letsUrgentWorkPassLargeReports(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct{ isFull, isSmall, guardsNewRun, wantSpare bool }{
+		{true, true, false, true}, {true, false, true, true}, {true, false, false, false}, {false, true, true, false},
+	} {
+		r := reading{Reporter: &Reporter{engineSlots: newLimiter(1, 0), spareEngineSlot: newLimiter(1, 0)}, guardsNewRun: c.guardsNewRun}
+		if c.isFull {
+			r.engineSlots.running <- struct{}{}
+		}
+		if isSpare := r.chooseEngineSlots(func() bool { return c.isSmall }) == r.spareEngineSlot; isSpare != c.wantSpare {
+			t.Errorf("%+v: the computation gets the spare slot: %t", c, isSpare)
+		}
+	}
+}

@@ -90,7 +90,7 @@ func TestStoredReport_isRefreshedByNeed(t *testing.T) {
 			s.await(s.GuardrailReport)
 			s.addLiveTraffic()
 		}, 0, 30 * time.Second},
-		"a window":            {withWindow, func(*story) {}, 0, time.Hour},
+		"a window": {withWindow, func(*story) {}, 0, time.Hour},
 		"an erasure": {nil, func(s *story) {
 			testkit.Must(s.ForgetUnit(s.t.Context(), unit("a1-1")))(s.t)
 		}, 0, 0},

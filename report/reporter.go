@@ -57,6 +57,7 @@ type Reporter struct {
 	o                          Options
 	engineSlots, postgresSlots limiter
 	largeRunSlot               limiter // keeps one of postgresSlots free for small runs
+	spareEngineSlot            limiter // see chooseEngineSlots
 	copy                       *columnar.Copy
 	results                    *results.Store
 }
@@ -72,7 +73,7 @@ func New(o Options) (*Reporter, error) {
 	o.Timeout, o.StoreAbove = cmp.Or(o.Timeout, DefaultTimeout), cmp.Or(o.StoreAbove, defaultStoreAbove)
 	return &Reporter{
 		o: o, engineSlots: newLimiter(maxRunning, maxWaitingLarge), postgresSlots: newLimiter(maxRunning, maxWaiting), largeRunSlot: newLimiter(1, maxWaitingLarge),
-		copy: newCopy(o), results: results.New(o.DB, o.Writer),
+		spareEngineSlot: newLimiter(1, maxWaitingLarge), copy: newCopy(o), results: results.New(o.DB, o.Writer),
 	}, nil
 }
 

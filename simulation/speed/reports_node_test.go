@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"strconv"
 	"strings"
 	"syscall"
 	"time"
@@ -34,18 +33,23 @@ func (b *reportBench) findEngine() int {
 // measureEngine runs work, and returns the engine's CPU use in percent of a core, and the peak size of its temporary files.
 func (b *reportBench) measureEngine(work func()) (percent float64, tempBytes int64) {
 	pid := b.findEngine()
-	readTicks := func() (ticks float64) { // A tick is a hundredth of a second.
-		fields := strings.Fields(string(testkit.Must(os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid)))(b.t)))
-		for _, field := range fields[13:15] {
-			ticks += testkit.Must(strconv.ParseFloat(field, 64))(b.t)
+	before, err := readTicks(pid)
+	testkit.NoError(b.t, err)
+	ticks := map[int]float64{} // by process, because xpd restarts a starving engine
+	sample := func() {
+		n, err := readTicks(pid)
+		if err == nil {
+			ticks[pid] = n
+		} else if next, err := enginetest.FindPID(b.nodes[0].copyDir); err == nil {
+			pid = next
 		}
-		return ticks
 	}
 	ctx, cancel := context.WithCancel(b.t.Context())
 	defer cancel()
 	var g errgroup.Group
 	g.Go(func() error {
 		poll.Every(ctx, 200*time.Millisecond, 0, func(context.Context) {
+			sample()
 			files, _ := filepath.Glob(filepath.Join(b.nodes[0].copyDir, "*.tmp", "*"))
 			for _, file := range files {
 				if info, err := os.Stat(file); err == nil {
@@ -55,11 +59,26 @@ func (b *reportBench) measureEngine(work func()) (percent float64, tempBytes int
 		})
 		return nil
 	})
-	before := readTicks()
 	seconds := measureSeconds(work)
 	cancel()
 	testkit.NoError(b.t, g.Wait())
-	return (readTicks() - before) / seconds, tempBytes
+	sample()
+	total := -before
+	for _, n := range ticks {
+		total += n
+	}
+	return total / seconds, tempBytes
+}
+
+// readTicks returns the CPU time of a process, in hundredths of a second.
+func readTicks(pid int) (float64, error) {
+	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
+	if err != nil {
+		return 0, err
+	}
+	var user, system float64
+	_, err = fmt.Sscan(strings.Join(strings.Fields(string(stat))[13:15], " "), &user, &system)
+	return user + system, err
 }
 
 // measureIdle measures the engine while the guardrails and alerts run, and no data arrives.

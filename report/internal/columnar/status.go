@@ -36,6 +36,9 @@ type Status struct {
 // IsReady reports whether the copy is at most one step behind PostgreSQL.
 func (s Status) IsReady() bool { return s.Stage == "" && s.Problem == nil }
 
+// IsBuilding reports whether the copy is being built, which can take long.
+func (s Status) IsBuilding() bool { return s.Stage == stageBuilding }
+
 type status struct {
 	restarts, builds atomic.Int64
 

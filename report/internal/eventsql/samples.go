@@ -50,7 +50,15 @@ const eventBytesSQL = `(SELECT sum(heap_bytes)::bigint FROM event_partition)`
 // RowsSQL estimates how many rows a report has to read for each metric. The divisors convert table sizes in bytes to rows.
 const RowsSQL = `SELECT ` + eventBytesSQL + ` / 110 + pg_relation_size('exposure') / 30`
 
-// IsSmall reports whether PostgreSQL can compute a result quickly. run is the ID of a run, or 0 for a result on all units. The table
+// HasFewExposures reports whether PostgreSQL can read all assignments and exposures quickly. These tables have no index by run, so a
+// report reads them several times, even for a small run.
+func HasFewExposures(ctx context.Context, tx pgx.Tx) (hasFew bool, err error) {
+	const maxBytes = 128 << 20
+	err = tx.QueryRow(ctx, `SELECT pg_relation_size('exposure') <= $1`, maxBytes).Scan(&hasFew)
+	return hasFew, err
+}
+
+// IsSmall reports whether a result covers few units. run is the ID of a run, or 0 for a result on all units. The table
 // exposure has no index by run, so IsSmall counts in the lowest unit keys of a large table. Those keys are a random sample.
 func IsSmall(ctx context.Context, tx pgx.Tx, run int32) (small bool, err error) {
 	const maxUnits, maxEventBytes, sampleBytes = 20_000, 32 << 20, 8 << 20
