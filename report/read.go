@@ -108,7 +108,7 @@ func (r *reading) tryEngine(ctx context.Context, isSmall func() bool, fill fillF
 			return required, status.Problem
 		}
 		if err = columnar.ErrBehind; status.IsReady() {
-			err = r.readEngine(onEngine, r.chooseEngineSlots(isSmall), fill, onProgress, func() bool { return !r.isUrgent() && !isSmall() })
+			err = r.readEngine(onEngine, r.chooseEngineSlots(isSmall()), fill, onProgress, func() bool { return !r.isUrgent() && !isSmall() })
 		} else {
 			r.tracker.Set(status.Stage, status.Share)
 		}
@@ -162,8 +162,8 @@ func (r *Reporter) ask(ctx context.Context, query func(context.Context, pgx.Tx) 
 }
 
 // chooseEngineSlots keeps small runs and the guardrails of new runs from waiting for large reports.
-func (r *reading) chooseEngineSlots(isSmall func() bool) limiter {
-	if r.engineSlots.isFull() && (r.guardsNewRun || isSmall()) {
+func (r *reading) chooseEngineSlots(isSmall bool) limiter {
+	if r.engineSlots.isFull() && (r.guardsNewRun || isSmall) {
 		return r.spareEngineSlot
 	}
 	return r.engineSlots

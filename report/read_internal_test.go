@@ -48,7 +48,7 @@ func TestChooseEngineSlots_letsUrgentWorkPassLargeReports(t *testing.T) {
 		if c.isFull {
 			r.engineSlots.running <- struct{}{}
 		}
-		if isSpare := r.chooseEngineSlots(func() bool { return c.isSmall }) == r.spareEngineSlot; isSpare != c.wantSpare {
+		if isSpare := r.chooseEngineSlots(c.isSmall) == r.spareEngineSlot; isSpare != c.wantSpare {
 			t.Errorf("%+v: the computation gets the spare slot: %t", c, isSpare)
 		}
 	}

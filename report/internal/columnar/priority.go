@@ -73,21 +73,28 @@ func (p *pacer) add(prompt, pausable int) {
 	}
 }
 
-// run calls read for a report that counts as prompt. After a short time, run asks once whether the report may pause.
+// run calls read for a report that counts as prompt until mayPause returns true. The answer can change, because a report learns the age of
+// its run only from the data. The interval is short, because an engine at full speed uses up a CPU quota within one period of 100 ms.
 func (p *pacer) run(mayPause func() bool, read func() error) error {
-	const promptFor = 250 * time.Millisecond
-	decided := make(chan bool, 1)
-	timer := time.AfterFunc(promptFor, func() {
-		isPausable := mayPause()
-		if isPausable {
-			p.add(-1, 1)
+	const askInterval = 20 * time.Millisecond
+	var asker sync.WaitGroup
+	defer asker.Wait()
+	done := make(chan struct{})
+	defer close(done)
+	asker.Go(func() {
+		for {
+			select {
+			case <-done:
+				return
+			case <-time.After(askInterval):
+			}
+			if mayPause() {
+				p.add(-1, 1)
+				<-done
+				p.add(1, -1)
+				return
+			}
 		}
-		decided <- isPausable
 	})
-	defer func() {
-		if !timer.Stop() && <-decided {
-			p.add(1, -1)
-		}
-	}()
 	return read()
 }

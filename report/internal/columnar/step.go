@@ -179,7 +179,7 @@ func (f *follower) applyChanges(ctx context.Context, tx pgx.Tx, onlyExact bool) 
 type Snapshot func(use func(tx pgx.Tx) error) error
 
 // Read calls read with a session in which the copy equals the transaction that snapshot starts. If the copy cannot serve the
-// read, the error is ErrBehind or an *engine.Error. If read takes long, mayPause says whether the throttle may pause the engine.
+// read, the error is ErrBehind or an *engine.Error. While read runs, mayPause says whether the throttle may pause the engine.
 func (c *Copy) Read(ctx context.Context, snapshot Snapshot, mayPause func() bool, read func(*engine.Session) error) error {
 	f := c.follower.Load()
 	if f == nil || !c.Status().IsReady() {
