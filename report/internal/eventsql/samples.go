@@ -54,16 +54,21 @@ const RowsSQL = `SELECT ` + eventBytesSQL + ` / 110 + pg_relation_size('exposure
 // report reads them several times, even for a small run.
 func HasFewExposures(ctx context.Context, tx pgx.Tx) (hasFew bool, err error) {
 	const maxBytes = 128 << 20
-	err = tx.QueryRow(ctx, `SELECT pg_relation_size('exposure') <= $1`, maxBytes).Scan(&hasFew)
-	return hasFew, err
+	_, exposureBytes, err := readTableSizes(ctx, tx)
+	return err == nil && exposureBytes <= maxBytes, err
+}
+
+func readTableSizes(ctx context.Context, tx pgx.Tx) (eventBytes, exposureBytes int64, err error) {
+	err = tx.QueryRow(ctx, `SELECT `+eventBytesSQL+`, pg_relation_size('exposure')`).Scan(&eventBytes, &exposureBytes)
+	return eventBytes, exposureBytes, err
 }
 
 // IsSmall reports whether a result covers few units. run is the ID of a run, or 0 for a result on all units. The table
 // exposure has no index by run, so IsSmall counts in the lowest unit keys of a large table. Those keys are a random sample.
 func IsSmall(ctx context.Context, tx pgx.Tx, run int32) (small bool, err error) {
 	const maxUnits, maxEventBytes, sampleBytes = 20_000, 32 << 20, 8 << 20
-	var eventBytes, exposureBytes int64
-	if err := tx.QueryRow(ctx, `SELECT `+eventBytesSQL+`, pg_relation_size('exposure')`).Scan(&eventBytes, &exposureBytes); err != nil || run == 0 {
+	eventBytes, exposureBytes, err := readTableSizes(ctx, tx)
+	if err != nil || run == 0 {
 		return err == nil && eventBytes < maxEventBytes, err
 	}
 	share, lastKey := 1.0, [16]byte(bytes.Repeat([]byte{0xff}, 16))
