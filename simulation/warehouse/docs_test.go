@@ -39,7 +39,7 @@ func testQueriesOfTheManual(t *testing.T, b *bed) { //nolint:thelper // this is 
 	want := []string{
 		ask(`SELECT concat_ws(E'\t', generation, position, 1) FROM stream`),
 		ask(`SELECT concat_ws(E'\t', 'button', 1, t.key, count(*)) FROM assignment a JOIN treatment t ON t.no = a.treatment GROUP BY t.key`),
-		ask(`SELECT concat(properties ->> 'device', E'\t', count(*)) FROM event WHERE type = 'view' GROUP BY properties ->> 'device'`),
+		ask(`SELECT concat(coalesce(properties ->> 'device', ''), E'\t', count(*)) FROM event WHERE type = 'view' GROUP BY coalesce(properties ->> 'device', '')`),
 		purchases,
 	}
 	queries := regexp.MustCompile("(?s)```sql\n(.*?)```").FindAllStringSubmatch(string(page), -1)
