@@ -104,7 +104,7 @@ func (r *reading) tryEngine(ctx context.Context, isSmall func() bool, fill fillF
 	defer cancel()
 	for failures := 0; onEngine.Err() == nil; {
 		status := r.copy.Status()
-		if status.Problem != nil || !status.IsReady() && isQuick() || status.IsBuilding() && isSmall() {
+		if prefersPostgreSQL(status, isSmall, isQuick) {
 			return required, status.Problem
 		}
 		if err = columnar.ErrBehind; status.IsReady() {
@@ -126,6 +126,17 @@ func (r *reading) tryEngine(ctx context.Context, isSmall func() bool, fill fillF
 		}
 	}
 	return ctx.Err() != nil, ctx.Err()
+}
+
+// prefersPostgreSQL reports whether a result should not wait for a copy with this status.
+func prefersPostgreSQL(status columnar.Status, isSmall, isQuick func() bool) bool {
+	if status.Problem != nil {
+		return true
+	}
+	if status.IsBuilding() {
+		return isSmall()
+	}
+	return !status.IsReady() && isQuick()
 }
 
 // limitSmallRun returns a context that ends when PostgreSQL should take over the report of a small run.

@@ -78,7 +78,8 @@ func (s Scope) checkCondition(ctx context.Context, m experiment.Metric, c eventC
 	problem, isMissed := content.NotANumber, matches+` IS NULL`
 	if c.Operator == eventfilter.IsTrue {
 		problem = content.NotABoolean
-	} else if c.Operator == eventfilter.OneOf {
+	}
+	if c.Operator == eventfilter.OneOf {
 		problem, isMissed = content.SimilarValue, `NOT `+matches+` AND `+inSQL(q, foldSQL, listSpellings(c.Texts), "text")
 	}
 	type counts struct {

@@ -2,6 +2,7 @@ package backupcmd
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -34,7 +35,9 @@ func (c *BackupSet) restartForArchiving(ctx context.Context, env *command.Env) e
 	restart := nodecmd.Restart{All: true, Yes: c.Yes, ReasonFlag: command.ReasonFlag{Reason: "to archive WAL"}}
 	if restartsActive || restartsStandby {
 		fmt.Fprintln(env.Err, "PostgreSQL must restart to enable WAL archiving.")
-		if err := confirmRestart(ctx, &restart, sites, restartsActive, restartsStandby); err != nil {
+		if err := confirmRestart(ctx, &restart, sites, restartsActive, restartsStandby); errors.Is(err, command.ErrAborted) {
+			return errors.New("the restart was not confirmed (use -y to skip the prompt)") // ErrAborted says that nothing was changed.
+		} else if err != nil {
 			return err
 		}
 	}

@@ -169,9 +169,6 @@ func (c *BackupSet) Run(ctx context.Context, env *command.Env) error {
 		}
 	}
 	if err := c.restartForArchiving(ctx, env); err != nil {
-		if errors.Is(err, command.ErrAborted) { // That error says that nothing was changed.
-			err = errors.New("the restart was not confirmed (use -y to skip the prompt)")
-		}
 		return fmt.Errorf("the backup plan is set, but backups do not start until you run pgctl restart --all: %w", err)
 	}
 	b.WriteString("A backup starts automatically. Run pgctl backup list to see its progress.\n")

@@ -155,7 +155,9 @@ func (p *purchaseSender) sendRefund(r shopmodel.Refund) {
 	p.sendEvent(event, r.At)
 }
 
-func (p *purchaseSender) hasStamps() bool { return p.path.events == viaQueue || p.path.events == viaTrack }
+func (p *purchaseSender) hasStamps() bool {
+	return p.path.events == viaQueue || p.path.events == viaTrack
+}
 
 func (p *purchaseSender) sendEvent(e shopmodel.Event, sentAt time.Time) {
 	p.send(message{Event: e, orderID: p.current.ID, sentAt: sentAt, via: p.path.events})
