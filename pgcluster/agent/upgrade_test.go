@@ -33,7 +33,7 @@ func TestAgent_repeatedLinkKeepsTheNewData(t *testing.T) {
 	standby.stopAgent(false)
 	stateFile, newData := filepath.Join(standby.opts.Dir, "agent.json"), filepath.Join(standby.opts.Dir, "pg", "data.new")
 	state, err := os.ReadFile(stateFile)
-	state = bytes.Replace(state, []byte(`"prepared":3`), []byte(`"prepared":3,"ready":3`), 1)
+	state = bytes.ReplaceAll(state, []byte(`"prepared":3`), []byte(`"prepared":3,"ready":3`)) // Each save appends a line, and the last line counts.
 	catalog := filepath.Join(newData, "catalog")
 	if err := errors.Join(err, os.WriteFile(stateFile, state, 0o600), os.Mkdir(newData, 0o777), os.WriteFile(catalog, nil, 0o600)); err != nil {
 		t.Fatal(err)
