@@ -21,22 +21,10 @@ func TestF41_StandbyCatchesUpFromTheRepository(t *testing.T) {
 	t.Parallel()
 	slow(t)
 	b, repository := startWithLittleWAL(t)
+	b.expectCatchUp(b.findStandby(), repository, "first", "first")
+
 	standby := b.findStandby()
 	before := b.statData(standby)
-	b.loseSlot(standby, repository, "first")
-	testkit.NoError(t, b.StartNode(standby))
-	b.ready()
-	if !os.SameFile(before, b.statData(standby)) {
-		t.Errorf("%s was cloned, although the repository has its WAL", standby)
-	}
-	b.pgctl("switchover", "-y", "--to", string(standby))
-	b.ready()
-	if got := queryNode[string](b, standby, ordersSQL); got != "first" || b.primary() != standby {
-		t.Errorf("the primary is %s, and %s has the orders %q", b.primary(), standby, got)
-	}
-
-	standby = b.findStandby()
-	before = b.statData(standby)
 	testkit.NoError(t, os.Remove(b.loseSlot(standby, repository, "second")))
 	testkit.NoError(t, b.StartNode(standby))
 	b.await("the orders on "+string(standby), func() bool {
@@ -54,20 +42,27 @@ func TestF41_RewoundPrimaryCatchesUpFromTheRepository(t *testing.T) {
 	slow(t)
 	b, repository := startWithLittleWAL(t)
 	former := b.primary()
-	before := b.statData(former)
 	b.insertOrders("first")
 	b.sql("UPDATE public.orders SET what = what") // The timelines then fork in the middle of a segment.
 	b.diverge(former)
-	b.loseSlot(former, repository, "second")
-	testkit.NoError(t, b.StartNode(former))
+	b.expectCatchUp(former, repository, "second", "first second")
+}
+
+// expectCatchUp lets a node lose its slot and miss some orders. The node must then return without a clone, and become a primary with
+// the orders want.
+func (b *bed) expectCatchUp(node pgcluster.NodeID, repository, missed, want string) {
+	b.t.Helper()
+	before := b.statData(node)
+	b.loseSlot(node, repository, missed)
+	testkit.NoError(b.t, b.StartNode(node))
 	b.ready()
-	if !os.SameFile(before, b.statData(former)) {
-		t.Errorf("%s was cloned, although the repository has its WAL", former)
+	if !os.SameFile(before, b.statData(node)) {
+		b.t.Errorf("%s was cloned, although the repository has its WAL", node)
 	}
-	b.pgctl("switchover", "-y", "--to", string(former))
+	b.pgctl("switchover", "-y", "--to", string(node))
 	b.ready()
-	if got := queryNode[string](b, former, ordersSQL); got != "first second" || b.primary() != former {
-		t.Errorf("the primary is %s, and %s has the orders %q", b.primary(), former, got)
+	if got := queryNode[string](b, node, ordersSQL); got != want || b.primary() != node {
+		b.t.Errorf("the primary is %s, and %s has the orders %q", b.primary(), node, got)
 	}
 }
 
