@@ -52,7 +52,7 @@ type reading struct {
 	changes int64          // the count of changed rows in that read
 
 	isGuarded    bool         // a guardrail or a limit acts on the result
-	guardsNewRun bool         // isGuarded, and the run has only just been started
+	guardsNewRun bool         // isGuarded, and the run was started less than refresh.YoungRun ago
 	runAge       atomic.Int64 // the time since the run's first exposure, once a report has read that time
 
 	// The following fields describe the latest attempt.
@@ -99,7 +99,7 @@ func (r *reading) withPauses(fill fillFunc) fillFunc {
 // because its report would take even longer on PostgreSQL, and would slow requests down.
 func (r *reading) tryEngine(ctx context.Context, isSmall func() bool, fill fillFunc) (isDone bool, err error) {
 	required := r.o.Engine.Required
-	isQuick := sync.OnceValue(func() bool { return isSmall() && r.ask(ctx, eventsql.HasFewExposures) }) // in PostgreSQL
+	isQuick := sync.OnceValue(func() bool { return isSmall() && r.checkSize(ctx, eventsql.HasFewExposures) }) // in PostgreSQL
 	onEngine, onProgress, cancel := limitSmallRun(ctx, isQuick)
 	defer cancel()
 	for failures := 0; onEngine.Err() == nil; {
@@ -160,11 +160,11 @@ func limitSmallRun(ctx context.Context, isSmall func() bool) (limited context.Co
 
 // isSmall reports whether a run has few units.
 func (r *Reporter) isSmall(ctx context.Context, run int32) bool {
-	return r.ask(ctx, func(ctx context.Context, tx pgx.Tx) (bool, error) { return eventsql.IsSmall(ctx, tx, run) })
+	return r.checkSize(ctx, func(ctx context.Context, tx pgx.Tx) (bool, error) { return eventsql.IsSmall(ctx, tx, run) })
 }
 
-// ask returns the result of a query about the size of the data. After an error, the data count as large.
-func (r *Reporter) ask(ctx context.Context, query func(context.Context, pgx.Tx) (bool, error)) (answer bool) {
+// checkSize returns the result of a query about the size of the data. After an error, the data count as large.
+func (r *Reporter) checkSize(ctx context.Context, query func(context.Context, pgx.Tx) (bool, error)) (answer bool) {
 	_ = pgtx.Read(ctx, r.o.DB, func(ctx context.Context, tx pgx.Tx) (err error) {
 		answer, err = query(ctx, tx)
 		return err
