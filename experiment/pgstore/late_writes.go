@@ -33,7 +33,7 @@ func (w lateWriter) WriteEvents(ctx context.Context, received []late.Event) erro
 	for i, e := range received {
 		events[i], byID[e.ID] = e.Event, e
 	}
-	_, err := w.imports.RecordWithRefunds(ctx, events, func(ctx context.Context, events []experiment.Event) ([]experiment.EventResult, error) {
+	_, err := w.imports.RecordWithOrders(ctx, events, func(ctx context.Context, events []experiment.Event) ([]experiment.EventResult, error) {
 		batches := make([]tables.EventBatch, len(events))
 		for i, e := range events {
 			batches[i] = tables.EventBatch{Events: events[i : i+1], ReceivedAt: byID[e.ID].ReceivedAt}

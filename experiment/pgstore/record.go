@@ -20,7 +20,7 @@ func (s *Store) Record(ctx context.Context, events []experiment.Event) ([]experi
 	if len(events) == 0 {
 		return []experiment.EventResult{}, nil
 	}
-	results, err := s.imports.RecordWithRefunds(ctx, events, func(ctx context.Context, events []experiment.Event) ([]experiment.EventResult, error) {
+	results, err := s.imports.RecordWithOrders(ctx, events, func(ctx context.Context, events []experiment.Event) ([]experiment.EventResult, error) {
 		batch := tables.EventBatch{Events: events, ReceivedAt: s.timestamp()}
 		if lostwrites.IsFromSQL(ctx) { // The mark applies to a whole transaction, so these events cannot join a group commit.
 			results, err := s.writeEvents(ctx, []tables.EventBatch{batch}, true)

@@ -16,9 +16,9 @@ import (
 
 // A refund names a unit and an order ID. If the order has versions, the order may have gone to another buyer, or its buyer may have been erased.
 
-// findRefundedVersionsSQL selects the refunds whose orders have versions, with the anonymous key of the order if its buyer was erased.
+// findChangedVersionsSQL selects the refunds whose orders have versions, with the anonymous key of the order if its buyer was erased.
 // The refund may name a later buyer of the row, unless that unit has its own order with the ID.
-const findRefundedVersionsSQL = `
+const findChangedVersionsSQL = `
 SELECT i, erased.unit_key
 FROM unnest($1::integer[], $2::uuid[], $3::text[], $4::text[]) batch (i, unit_key, order_id, anonymous_id)
 LEFT JOIN LATERAL (
@@ -38,11 +38,11 @@ func isOrderRefund(e *experiment.Event) bool {
 	return e.Order != "" && e.ItemsTotal != nil && *e.ItemsTotal < 0 && tables.SenderOf(e) == experiment.SenderServer
 }
 
-// refundedVersions maps the index of each refund of an order with versions to the order's anonymous key, or to nil.
-type refundedVersions map[int]*[16]byte
+// changedVersions maps the index of each refund of an order with versions to the order's anonymous key, or to nil.
+type changedVersions map[int]*[16]byte
 
-// findRefundedVersions examines n events, and runs a query only if there is a refund.
-func findRefundedVersions(ctx context.Context, read func(func(pgx.Tx) error) error, n int, eventAt func(int) *experiment.Event) (refundedVersions, error) {
+// findChangedVersions examines n events, and runs a query only if there is a refund.
+func findChangedVersions(ctx context.Context, read func(func(pgx.Tx) error) error, n int, eventAt func(int) *experiment.Event) (changedVersions, error) {
 	var indexes []int
 	var units [][16]byte
 	var orders, anonymousIDs []string
@@ -52,14 +52,14 @@ func findRefundedVersions(ctx context.Context, read func(func(pgx.Tx) error) err
 			orders, anonymousIDs = append(orders, e.Order), append(anonymousIDs, ordertable.AnonymousID(e.Unit.Type, e.Order))
 		}
 	}
-	found := refundedVersions{}
+	found := changedVersions{}
 	if len(indexes) == 0 {
 		return found, nil
 	}
 	err := read(func(tx pgx.Tx) error {
 		var i int
 		var key *[16]byte
-		rows, _ := tx.Query(ctx, findRefundedVersionsSQL, indexes, units, orders, anonymousIDs) //nolint:rowserrcheck // ForEachRow returns the errors.
+		rows, _ := tx.Query(ctx, findChangedVersionsSQL, indexes, units, orders, anonymousIDs) //nolint:rowserrcheck // ForEachRow returns the errors.
 		_, err := pgx.ForEachRow(rows, []any{&i, &key}, func() error {
 			found[i], key = key, nil
 			return nil
@@ -79,7 +79,7 @@ func withAnonymousOrder(e experiment.Event) *experiment.Event {
 
 // anonymizeRefunds returns the rows of a file, in which the refunds of erased buyers' orders are anonymous too.
 func anonymizeRefunds(ctx context.Context, tx pgx.Tx, rows []eventRow) ([]eventRow, error) {
-	found, err := findRefundedVersions(ctx, func(read func(pgx.Tx) error) error { return read(tx) }, len(rows), func(i int) *experiment.Event { return rows[i].event })
+	found, err := findChangedVersions(ctx, func(read func(pgx.Tx) error) error { return read(tx) }, len(rows), func(i int) *experiment.Event { return rows[i].event })
 	if len(found) > 0 {
 		rows = slices.Clone(rows)
 	}
@@ -94,8 +94,8 @@ func anonymizeRefunds(ctx context.Context, tx pgx.Tx, rows []eventRow) ([]eventR
 // RecordFunc stores events as the events API does.
 type RecordFunc = func(ctx context.Context, events []experiment.Event) ([]experiment.EventResult, error)
 
-// RecordWithRefunds stores events with record, and lets each refund follow its order.
-func (imp *Importer) RecordWithRefunds(ctx context.Context, events []experiment.Event, record RecordFunc) ([]experiment.EventResult, error) {
+// RecordWithOrders stores events with record, and lets each refund follow its order.
+func (imp *Importer) RecordWithOrders(ctx context.Context, events []experiment.Event, record RecordFunc) ([]experiment.EventResult, error) {
 	read := func(query func(pgx.Tx) error) error {
 		return pgtx.Read(ctx, imp.db, func(ctx context.Context, tx pgx.Tx) error {
 			if _, err := tx.Exec(ctx, tables.ByKeySQL); err != nil {
@@ -104,7 +104,7 @@ func (imp *Importer) RecordWithRefunds(ctx context.Context, events []experiment.
 			return query(tx)
 		})
 	}
-	found, err := findRefundedVersions(ctx, read, len(events), func(i int) *experiment.Event { return &events[i] })
+	found, err := findChangedVersions(ctx, read, len(events), func(i int) *experiment.Event { return &events[i] })
 	if err != nil {
 		return nil, err
 	} else if len(found) == 0 {
@@ -138,7 +138,7 @@ func (imp *Importer) RecordWithRefunds(ctx context.Context, events []experiment.
 }
 
 // followOrders stores the refunds of anonymous orders, and moves the other refunds, which are stored already. It returns the IDs that it has stored.
-func (imp *Importer) followOrders(ctx context.Context, events []experiment.Event, found refundedVersions) (map[experiment.EventID]bool, error) {
+func (imp *Importer) followOrders(ctx context.Context, events []experiment.Event, found changedVersions) (map[experiment.EventID]bool, error) {
 	var anonymous tables.Events
 	var keys []tables.OrderKey
 	for i, e := range events {
