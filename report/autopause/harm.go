@@ -46,7 +46,7 @@ func onHarm(e experiment.Experiment, m experiment.Metric) experiment.OnHarm {
 }
 
 // Harms returns the guardrail violations in a report, using an always-valid test. The significance level is divided
-// among all guardrails and treatments (Bonferroni).
+// among all guardrails, treatments and currencies (Bonferroni).
 func Harms(e experiment.Experiment, r content.Report) []Harm {
 	guardrails := slices.DeleteFunc(slices.Clone(e.Metrics), func(m experiment.Metric) bool { return onHarm(e, m) == "" })
 	var harms []Harm
@@ -55,17 +55,36 @@ func Harms(e experiment.Experiment, r content.Report) []Harm {
 		if index < 0 {
 			continue
 		}
-		results := r.Metrics[index].Results
-		control := slices.IndexFunc(results, func(r content.Result) bool { return r.Treatment == controlOf(e) })
-		bound := guardrailAlpha / float64(len(guardrails)*max(1, len(results)-1))
-		for _, result := range results {
-			h := Harm{g.Key, result.Treatment, onHarm(e, g)}
-			if control >= 0 && !isMitigated(e, h) && harmPValue(g, results[control], result) < bound {
+		m := r.Metrics[index]
+		level := guardrailAlpha / float64(len(guardrails)*max(1, len(m.Results)-1))
+		for _, result := range m.Results {
+			if h := (Harm{g.Key, result.Treatment, onHarm(e, g)}); !isMitigated(e, h) && isHarmful(g, m, controlOf(e), result.Treatment, level) {
 				harms = append(harms, h)
 			}
 		}
 	}
 	return harms
+}
+
+// isHarmful reports whether a treatment violates the guardrail g in any currency. The currencies share the significance level in
+// proportion to their buyers, so that a few foreign purchases hardly weaken the test of the main currency.
+func isHarmful(g experiment.Metric, m content.Metric, control, treatment string, level float64) bool {
+	find := func(in content.Metric, key string) content.Result {
+		if i := slices.IndexFunc(in.Results, func(r content.Result) bool { return r.Treatment == key }); i >= 0 {
+			return in.Results[i]
+		}
+		return content.Result{}
+	}
+	countBuyers := func(in content.Metric) float64 {
+		return float64(find(in, control).Converted + find(in, treatment).Converted)
+	}
+	var buyers float64
+	for _, in := range m.Currencies() {
+		buyers += countBuyers(in)
+	}
+	return slices.ContainsFunc(m.Currencies(), func(in content.Metric) bool {
+		return harmPValue(g, find(in, control), find(in, treatment))*buyers < level*countBuyers(in)
+	})
 }
 
 func controlOf(e experiment.Experiment) string {

@@ -81,6 +81,28 @@ func TestHarms_areAlwaysValid(t *testing.T) {
 	}
 }
 
+func TestHarms_coverEveryCurrency(t *testing.T) {
+	t.Parallel()
+	e := newRampedExperiment()
+	e.Ramp, e.Metrics = nil, []experiment.Metric{{Key: "sales", Guardrail: true, OnHarm: experiment.OnHarmPause}}
+	withBuyers := func(buyers float64) sales { return sales{100_000, buyers, 50 * buyers, 3000 * buyers} }
+	for name, tt := range map[string]struct {
+		euros, dollars float64 // green's buyers, against blue's 5,000 and 500
+		want           int
+	}{
+		"no harm":                  {5000, 480, 0},
+		"harm in the main one":     {4000, 500, 1},
+		"harm in the second one":   {5000, 100, 1},
+		"harm in both counts once": {4000, 100, 1},
+	} {
+		r := newSalesReport(withBuyers(5000), withBuyers(tt.euros))
+		r.Metrics[0].Others = []content.InCurrency{{Currency: "USD", Results: newSalesReport(withBuyers(500), withBuyers(tt.dollars)).Metrics[0].Results}}
+		if got := autopause.Harms(e, r); len(got) != tt.want {
+			t.Errorf("%s: the harms are %v, want %d", name, got, tt.want)
+		}
+	}
+}
+
 func TestHarms_excludeMitigatedTreatments(t *testing.T) {
 	t.Parallel()
 	for name, tt := range map[string]struct {
