@@ -61,6 +61,31 @@ func TestOrders_combineAPurchaseWithItsVersions(t *testing.T) {
 	})
 }
 
+func TestOrders_withoutAValueHaveNoRefundedValue(t *testing.T) {
+	t.Parallel()
+	withMetrics := func(d *experiment.Definition) {
+		d.Metrics = []experiment.Metric{
+			{Key: "margin", Kind: experiment.MetricMean, Event: "purchase"},
+			{Key: "order_margin", Kind: experiment.MetricMean, Event: "purchase", Per: "purchase"},
+		}
+	}
+	runOnBothEngines(t, withMetrics, func(s *story) {
+		s.runStore(s.t)
+		s.exposeNewUnits("b", 1)
+		id := s.exposeNewUnits("a", 1)[0]
+		s.advanceClock(time.Hour)
+		events := []experiment.Event{withValue(newOrder(id, "valued", s.now(), 50), 8), newOrder(id, "plain", s.now(), 50)}
+		s.advanceClock(time.Hour)
+		events = append(events, withValue(newOrder(id, "valued", s.now(), -10), -2), withValue(newOrder(id, "plain", s.now(), -10), -3))
+		for i := range events {
+			events[i].ID = experiment.EventID(uuid.New())
+		}
+		testkit.Must(s.Record(s.t.Context(), events))(s.t)
+		s.advanceClock(time.Hour)
+		s.expectValues(6, 6)
+	})
+}
+
 func TestOrders_haveNoBuyerAfterTheirPurchaseIsVoided(t *testing.T) {
 	t.Parallel()
 	s := newStory(t, nil)

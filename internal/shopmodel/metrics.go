@@ -119,7 +119,7 @@ func (m Metric) measure(events []Event) (o observation) {
 		if m.isInDenominator(e) {
 			o.per++
 		}
-		if m.Kind == "mean" && m.Property == "" && m.matches(e) {
+		if m.Kind == "mean" && m.Property == "" && m.matches(e) && e.Value != nil {
 			for _, value := range e.refundedValues {
 				o.add(value)
 			}

@@ -9,10 +9,12 @@ func keptValueSQL(column, known string) string {
 				PARTITION BY ` + orderAtCutoffSQL + ` ORDER BY NOT (` + gives + `), overruled, stands IS NOT TRUE, sequence_at DESC, id)`
 }
 
-// keepValuesSQL gives each effective total the value of its order. purchases has the columns of resolveOrdersSQL and of decimalColumnsSQL.
+// keepValuesSQL gives each effective total the value of its order, and removes the values from the refunds of an order without a value.
+// purchases has the columns of resolveOrdersSQL and of decimalColumnsSQL.
 func keepValuesSQL(purchases string) string {
 	kept := func(column string) string {
-		return `CASE WHEN stands THEN coalesce(` + keptValueSQL(column, `value`) + `, ` + column + `) ELSE ` + column + ` END AS ` + column
+		return `CASE WHEN stands THEN coalesce(` + keptValueSQL(column, `value`) + `, ` + column + `)
+				WHEN order_id IS NULL OR ` + keptValueSQL(`value`, `value`) + ` IS NOT NULL THEN ` + column + ` END AS ` + column
 	}
 	return `
 		SELECT unit_key, treatment, exposed, unsigned, id, order_id, items_total, discounts, currency,

@@ -194,9 +194,9 @@ func (r *session) ordersSQL(purchases string, c eventsql.EventFilter) string {
 	}
 	return `
 SELECT person, cell, part, exposed, changed_late OR NOT stray AND placed > ` + cutoff + ` AS late, beyond, unsigned, placed, stray,
-	if(stands, kept_val, own_val) AS val, total, discount, cur, total >= 0 AND no = standing AS stands, overruled OR NOT (stands OR total < 0 AND NOT zero) AS corrected, void, stands AND void AS cancelled
+	if(stands OR named AND isNaN(kept_val), kept_val, own_val) AS val, total, discount, cur, total >= 0 AND no = standing AS stands, overruled OR NOT (stands OR total < 0 AND NOT zero) AS corrected, void, stands AND void AS cancelled
 FROM (
-	SELECT person, cell, part, exposed, changed_late, beyond, placed, stray, standing, amounts[standing] = 0 AS zero,
+	SELECT person, cell, part, exposed, changed_late, beyond, named, placed, stray, standing, amounts[standing] = 0 AS zero,
 		arraySum(arrayFilter((a, o, k) -> a < 0 AND NOT o AND k = standing_code, amounts, overs, codes)) AS refunds,
 		arraySum(arrayFilter((d, a, o, k) -> a < 0 AND NOT o AND k = standing_code, offs, amounts, overs, codes)) AS refunded_off,
 		totals > 0 AND (zero AND (purchases > 1 OR versions[standing]) OR refunds < 0 AND refunds + amounts[standing] <= greatest(0, refunded_off + offs[standing])) AS void,

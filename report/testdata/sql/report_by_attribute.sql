@@ -226,11 +226,17 @@ FROM (
             SELECT unit_key, treatment, exposed, unsigned, id, order_id, items_total, discounts, currency,
               out_of_range, is_late, placed_at, overruled, stands, comes_off, is_void,
               CASE WHEN stands THEN coalesce(first_value(CASE WHEN items_total >= 0 AND NOT distrusted AND value IS NOT NULL THEN value END) OVER (
-                  PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late ORDER BY NOT (items_total >= 0 AND NOT distrusted AND value IS NOT NULL), overruled, stands IS NOT TRUE, sequence_at DESC, id), value) ELSE value END AS value,
+                  PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late ORDER BY NOT (items_total >= 0 AND NOT distrusted AND value IS NOT NULL), overruled, stands IS NOT TRUE, sequence_at DESC, id), value)
+              WHEN order_id IS NULL OR first_value(CASE WHEN items_total >= 0 AND NOT distrusted AND value IS NOT NULL THEN value END) OVER (
+                PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late ORDER BY NOT (items_total >= 0 AND NOT distrusted AND value IS NOT NULL), overruled, stands IS NOT TRUE, sequence_at DESC, id) IS NOT NULL THEN value END AS value,
               CASE WHEN stands THEN coalesce(first_value(CASE WHEN items_total >= 0 AND NOT distrusted AND value IS NOT NULL THEN digits END) OVER (
-                  PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late ORDER BY NOT (items_total >= 0 AND NOT distrusted AND value IS NOT NULL), overruled, stands IS NOT TRUE, sequence_at DESC, id), digits) ELSE digits END AS digits,
+                  PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late ORDER BY NOT (items_total >= 0 AND NOT distrusted AND value IS NOT NULL), overruled, stands IS NOT TRUE, sequence_at DESC, id), digits)
+              WHEN order_id IS NULL OR first_value(CASE WHEN items_total >= 0 AND NOT distrusted AND value IS NOT NULL THEN value END) OVER (
+                PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late ORDER BY NOT (items_total >= 0 AND NOT distrusted AND value IS NOT NULL), overruled, stands IS NOT TRUE, sequence_at DESC, id) IS NOT NULL THEN digits END AS digits,
               CASE WHEN stands THEN coalesce(first_value(CASE WHEN items_total >= 0 AND NOT distrusted AND value IS NOT NULL THEN scale END) OVER (
-                  PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late ORDER BY NOT (items_total >= 0 AND NOT distrusted AND value IS NOT NULL), overruled, stands IS NOT TRUE, sequence_at DESC, id), scale) ELSE scale END AS scale
+                  PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late ORDER BY NOT (items_total >= 0 AND NOT distrusted AND value IS NOT NULL), overruled, stands IS NOT TRUE, sequence_at DESC, id), scale)
+              WHEN order_id IS NULL OR first_value(CASE WHEN items_total >= 0 AND NOT distrusted AND value IS NOT NULL THEN value END) OVER (
+                PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late ORDER BY NOT (items_total >= 0 AND NOT distrusted AND value IS NOT NULL), overruled, stands IS NOT TRUE, sequence_at DESC, id) IS NOT NULL THEN scale END AS scale
             FROM (
               SELECT *, items_total < 0 AND NOT overruled AND bool_or(stands AND items_total = 0) OVER whole IS NOT TRUE AS comes_off,
                 bool_or(stands AND (items_total = 0 AND (purchases > 1 OR (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OR refunds + items_total <= greatest(0, refunded_discounts + coalesce(discounts, 0)) AND refunds < 0)) OVER whole IS TRUE AS is_void
@@ -295,11 +301,17 @@ SELECT coalesce(min(value) FILTER (WHERE floor($2::float8 * (total - 1)) + 1 BET
           SELECT unit_key, treatment, exposed, unsigned, id, order_id, items_total, discounts, currency,
             out_of_range, is_late, placed_at, overruled, stands, comes_off, is_void,
             CASE WHEN stands THEN coalesce(first_value(CASE WHEN items_total >= 0 AND NOT distrusted AND value IS NOT NULL THEN value END) OVER (
-                PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late ORDER BY NOT (items_total >= 0 AND NOT distrusted AND value IS NOT NULL), overruled, stands IS NOT TRUE, sequence_at DESC, id), value) ELSE value END AS value,
+                PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late ORDER BY NOT (items_total >= 0 AND NOT distrusted AND value IS NOT NULL), overruled, stands IS NOT TRUE, sequence_at DESC, id), value)
+            WHEN order_id IS NULL OR first_value(CASE WHEN items_total >= 0 AND NOT distrusted AND value IS NOT NULL THEN value END) OVER (
+              PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late ORDER BY NOT (items_total >= 0 AND NOT distrusted AND value IS NOT NULL), overruled, stands IS NOT TRUE, sequence_at DESC, id) IS NOT NULL THEN value END AS value,
             CASE WHEN stands THEN coalesce(first_value(CASE WHEN items_total >= 0 AND NOT distrusted AND value IS NOT NULL THEN digits END) OVER (
-                PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late ORDER BY NOT (items_total >= 0 AND NOT distrusted AND value IS NOT NULL), overruled, stands IS NOT TRUE, sequence_at DESC, id), digits) ELSE digits END AS digits,
+                PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late ORDER BY NOT (items_total >= 0 AND NOT distrusted AND value IS NOT NULL), overruled, stands IS NOT TRUE, sequence_at DESC, id), digits)
+            WHEN order_id IS NULL OR first_value(CASE WHEN items_total >= 0 AND NOT distrusted AND value IS NOT NULL THEN value END) OVER (
+              PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late ORDER BY NOT (items_total >= 0 AND NOT distrusted AND value IS NOT NULL), overruled, stands IS NOT TRUE, sequence_at DESC, id) IS NOT NULL THEN digits END AS digits,
             CASE WHEN stands THEN coalesce(first_value(CASE WHEN items_total >= 0 AND NOT distrusted AND value IS NOT NULL THEN scale END) OVER (
-                PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late ORDER BY NOT (items_total >= 0 AND NOT distrusted AND value IS NOT NULL), overruled, stands IS NOT TRUE, sequence_at DESC, id), scale) ELSE scale END AS scale
+                PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late ORDER BY NOT (items_total >= 0 AND NOT distrusted AND value IS NOT NULL), overruled, stands IS NOT TRUE, sequence_at DESC, id), scale)
+            WHEN order_id IS NULL OR first_value(CASE WHEN items_total >= 0 AND NOT distrusted AND value IS NOT NULL THEN value END) OVER (
+              PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late ORDER BY NOT (items_total >= 0 AND NOT distrusted AND value IS NOT NULL), overruled, stands IS NOT TRUE, sequence_at DESC, id) IS NOT NULL THEN scale END AS scale
           FROM (
             SELECT *, items_total < 0 AND NOT overruled AND bool_or(stands AND items_total = 0) OVER whole IS NOT TRUE AS comes_off,
               bool_or(stands AND (items_total = 0 AND (purchases > 1 OR (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OR refunds + items_total <= greatest(0, refunded_discounts + coalesce(discounts, 0)) AND refunds < 0)) OVER whole IS TRUE AS is_void
@@ -366,11 +378,17 @@ SELECT coalesce(min(value) FILTER (WHERE floor($2::float8 * (total - 1)) + 1 BET
           SELECT unit_key, treatment, exposed, unsigned, id, order_id, items_total, discounts, currency,
             out_of_range, is_late, placed_at, overruled, stands, comes_off, is_void,
             CASE WHEN stands THEN coalesce(first_value(CASE WHEN items_total >= 0 AND NOT distrusted AND value IS NOT NULL THEN value END) OVER (
-                PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late ORDER BY NOT (items_total >= 0 AND NOT distrusted AND value IS NOT NULL), overruled, stands IS NOT TRUE, sequence_at DESC, id), value) ELSE value END AS value,
+                PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late ORDER BY NOT (items_total >= 0 AND NOT distrusted AND value IS NOT NULL), overruled, stands IS NOT TRUE, sequence_at DESC, id), value)
+            WHEN order_id IS NULL OR first_value(CASE WHEN items_total >= 0 AND NOT distrusted AND value IS NOT NULL THEN value END) OVER (
+              PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late ORDER BY NOT (items_total >= 0 AND NOT distrusted AND value IS NOT NULL), overruled, stands IS NOT TRUE, sequence_at DESC, id) IS NOT NULL THEN value END AS value,
             CASE WHEN stands THEN coalesce(first_value(CASE WHEN items_total >= 0 AND NOT distrusted AND value IS NOT NULL THEN digits END) OVER (
-                PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late ORDER BY NOT (items_total >= 0 AND NOT distrusted AND value IS NOT NULL), overruled, stands IS NOT TRUE, sequence_at DESC, id), digits) ELSE digits END AS digits,
+                PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late ORDER BY NOT (items_total >= 0 AND NOT distrusted AND value IS NOT NULL), overruled, stands IS NOT TRUE, sequence_at DESC, id), digits)
+            WHEN order_id IS NULL OR first_value(CASE WHEN items_total >= 0 AND NOT distrusted AND value IS NOT NULL THEN value END) OVER (
+              PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late ORDER BY NOT (items_total >= 0 AND NOT distrusted AND value IS NOT NULL), overruled, stands IS NOT TRUE, sequence_at DESC, id) IS NOT NULL THEN digits END AS digits,
             CASE WHEN stands THEN coalesce(first_value(CASE WHEN items_total >= 0 AND NOT distrusted AND value IS NOT NULL THEN scale END) OVER (
-                PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late ORDER BY NOT (items_total >= 0 AND NOT distrusted AND value IS NOT NULL), overruled, stands IS NOT TRUE, sequence_at DESC, id), scale) ELSE scale END AS scale
+                PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late ORDER BY NOT (items_total >= 0 AND NOT distrusted AND value IS NOT NULL), overruled, stands IS NOT TRUE, sequence_at DESC, id), scale)
+            WHEN order_id IS NULL OR first_value(CASE WHEN items_total >= 0 AND NOT distrusted AND value IS NOT NULL THEN value END) OVER (
+              PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late ORDER BY NOT (items_total >= 0 AND NOT distrusted AND value IS NOT NULL), overruled, stands IS NOT TRUE, sequence_at DESC, id) IS NOT NULL THEN scale END AS scale
           FROM (
             SELECT *, items_total < 0 AND NOT overruled AND bool_or(stands AND items_total = 0) OVER whole IS NOT TRUE AS comes_off,
               bool_or(stands AND (items_total = 0 AND (purchases > 1 OR (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OR refunds + items_total <= greatest(0, refunded_discounts + coalesce(discounts, 0)) AND refunds < 0)) OVER whole IS TRUE AS is_void
