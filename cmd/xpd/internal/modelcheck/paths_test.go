@@ -66,6 +66,8 @@ type message struct {
 	via     channel
 	round   int
 	buyers  []string // of a refund's order
+
+	hasDerivedID bool // the application derives the event's ID from a name, as xpd does for the rows of files
 }
 
 // sender turns the story of one seed into the messages of one path.
@@ -122,6 +124,9 @@ func (s *sender) send(m message) {
 	binary.BigEndian.PutUint64(m.id[:], s.Uint64())
 	binary.BigEndian.PutUint64(m.id[8:], s.Uint64())
 	m.id[6], m.id[8] = m.id[6]&0x0f|0x40, m.id[8]&0x3f|0x80 // a UUID of version 4
+	if m.hasDerivedID {
+		m.id[6] |= 0x10 // version 5
+	}
 	m.round = max(m.round, roundOf(m.sentAt))
 	if m.via == viaQueue {
 		m.round = min(m.round+pick(s.random, 0, 0, 1, 3), s.deadline(m))

@@ -13,6 +13,7 @@ import (
 func (s *sender) sendByTrigger(o shopmodel.Order) []shopmodel.Order {
 	s.writeRows(o, viaTrigger)
 	s.sendLateCopy(o)
+	s.cancelForEarlierBuyers(o)
 	seen, previous := shopmodel.Order{ID: o.ID}, o.Versions[0]
 	for i, v := range o.Versions {
 		if i == 0 {
@@ -34,13 +35,26 @@ func (s *sender) sendByTrigger(o shopmodel.Order) []shopmodel.Order {
 func (s *sender) sendLateCopy(o shopmodel.Order) {
 	first := o.Versions[0]
 	isTooEarly := len(o.Versions) > 1 && o.Versions[1].At.Sub(first.PlacedAt) < 2*time.Second
-	changesBuyer := slices.ContainsFunc(o.Versions, func(v shopmodel.Version) bool { return v.Buyer != first.Buyer })
-	if first.Status != shopmodel.Paid || isTooEarly || changesBuyer || !s.oneIn(3) {
+	if first.Status != shopmodel.Paid || isTooEarly || !s.oneIn(3) {
 		return
 	}
 	purchase := purchaseOf(first)
 	purchase.At, purchase.Properties = purchase.At.Add(time.Millisecond), nil
 	s.send(message{Event: purchase, orderID: o.ID, sentAt: first.At, via: viaHTTP, round: min(roundOf(first.At)+s.IntN(3), lastRound)})
+}
+
+// cancelForEarlierBuyers sometimes follows a new buyer with the cancellation that an application without a trigger has to send. The
+// cancellation changes nothing.
+func (s *sender) cancelForEarlierBuyers(o shopmodel.Order) {
+	for i, v := range o.Versions[1:] {
+		earlier := o.Versions[i]
+		if earlier.Status != shopmodel.Paid || v.Buyer == earlier.Buyer || s.erasureOf(earlier.Buyer).Before(endOfTime) || !s.oneIn(2) {
+			continue
+		}
+		cancellation := shopmodel.Event{At: v.At.Add(time.Microsecond), User: earlier.Buyer, Type: shopmodel.Purchase}
+		cancellation.Currency = earlier.Currency
+		s.send(message{Event: cancellation, orderID: o.ID, sentAt: cancellation.At, via: pick(s.random, viaTrack, viaHTTP, viaQueue), hasDerivedID: s.oneIn(4)})
+	}
 }
 
 // sendByTimeCursor dates later versions from the column updated_at.

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgtype/zeronull"
 
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/experiment/pgstore/internal/tables"
@@ -14,10 +15,10 @@ import (
 	"github.com/xpd-platform/xpd/internal/pgtx"
 )
 
-// A refund names a unit and an order ID. If the order has versions, the order may have gone to another buyer, or its buyer may have been erased.
+// A refund or a total from the events API names a unit and an order ID. If the order has versions, the order may have gone to another buyer, or its buyer may have been erased.
 
-// findChangedVersionsSQL selects the refunds whose orders have versions, with the anonymous key of the order if its buyer was erased.
-// The refund may name a later buyer of the row, unless that unit has its own order with the ID.
+// findChangedVersionsSQL selects the events whose orders have versions, with the anonymous key of the order if its buyer was erased.
+// Only a refund has an anonymous_id. The refund may name a later buyer of the row, unless that unit has its own order with the ID.
 const findChangedVersionsSQL = `
 SELECT i, erased.unit_key
 FROM unnest($1::integer[], $2::uuid[], $3::text[], $4::text[]) batch (i, unit_key, order_id, anonymous_id)
@@ -38,36 +39,58 @@ func isOrderRefund(e *experiment.Event) bool {
 	return e.Order != "" && e.ItemsTotal != nil && *e.ItemsTotal < 0 && tables.SenderOf(e) == experiment.SenderServer
 }
 
-// changedVersions maps the index of each refund of an order with versions to the order's anonymous key, or to nil.
+func isOrderTotal(e *experiment.Event) bool {
+	return e.Order != "" && e.ItemsTotal != nil && *e.ItemsTotal >= 0
+}
+
+// changedVersions maps the index of each event of an order with versions to the order's anonymous key, or to nil.
 type changedVersions map[int]*[16]byte
 
-// findChangedVersions examines n events, and runs a query only if there is a refund.
-func findChangedVersions(ctx context.Context, read func(func(pgx.Tx) error) error, n int, eventAt func(int) *experiment.Event) (changedVersions, error) {
+// queueVersionLookup examines n events, and queues a query for the refunds and totals among them. eventAt returns nil for an event to skip.
+// The result is complete when the batch has run.
+func queueVersionLookup(b *pgx.Batch, n int, eventAt func(int) *experiment.Event) changedVersions {
 	var indexes []int
 	var units [][16]byte
-	var orders, anonymousIDs []string
+	var orders []string
+	var anonymousIDs []zeronull.Text
 	for i := range n {
-		if e := eventAt(i); isOrderRefund(e) {
-			indexes, units = append(indexes, i), append(units, e.Unit.Key())
-			orders, anonymousIDs = append(orders, e.Order), append(anonymousIDs, ordertable.AnonymousID(e.Unit.Type, e.Order))
+		e, anonymousID := eventAt(i), ""
+		if e == nil || !isOrderRefund(e) && !isOrderTotal(e) {
+			continue
+		} else if isOrderRefund(e) {
+			anonymousID = ordertable.AnonymousID(e.Unit.Type, e.Order)
 		}
+		indexes, units = append(indexes, i), append(units, e.Unit.Key())
+		orders, anonymousIDs = append(orders, e.Order), append(anonymousIDs, zeronull.Text(anonymousID))
 	}
 	found := changedVersions{}
-	if len(indexes) == 0 {
-		return found, nil
-	}
-	err := read(func(tx pgx.Tx) error {
-		var i int
-		var key *[16]byte
-		rows, _ := tx.Query(ctx, findChangedVersionsSQL, indexes, units, orders, anonymousIDs) //nolint:rowserrcheck // ForEachRow returns the errors.
-		_, err := pgx.ForEachRow(rows, []any{&i, &key}, func() error {
-			found[i], key = key, nil
-			return nil
+	if len(indexes) > 0 {
+		b.Queue(findChangedVersionsSQL, indexes, units, orders, anonymousIDs).Query(func(rows pgx.Rows) error {
+			var i int
+			var key *[16]byte
+			_, err := pgx.ForEachRow(rows, []any{&i, &key}, func() error {
+				found[i], key = key, nil
+				return nil
+			})
+			return err
 		})
-		return err
+	}
+	return found
+}
+
+// findChangedVersions needs one round trip if an event has an order ID, and none otherwise.
+func (imp *Importer) findChangedVersions(ctx context.Context, events []experiment.Event) (found changedVersions, err error) {
+	if !slices.ContainsFunc(events, func(e experiment.Event) bool { return isOrderRefund(&e) || isOrderTotal(&e) }) {
+		return changedVersions{}, nil
+	}
+	err = imp.db.Read(ctx, func(ctx context.Context, c *pgx.Conn) error {
+		var b pgx.Batch
+		b.Queue(tables.GenericPlanSQL)
+		found = queueVersionLookup(&b, len(events), func(i int) *experiment.Event { return &events[i] })
+		return c.SendBatch(ctx, &b).Close()
 	})
 	if err != nil {
-		return nil, fmt.Errorf("find the orders of refunds: %w", err)
+		return nil, fmt.Errorf("find the orders of purchases: %w", err)
 	}
 	return found, nil
 }
@@ -79,7 +102,19 @@ func withAnonymousOrder(e experiment.Event) *experiment.Event {
 
 // anonymizeRefunds returns the rows of a file, in which the refunds of erased buyers' orders are anonymous too.
 func anonymizeRefunds(ctx context.Context, tx pgx.Tx, rows []eventRow) ([]eventRow, error) {
-	found, err := findChangedVersions(ctx, func(read func(pgx.Tx) error) error { return read(tx) }, len(rows), func(i int) *experiment.Event { return rows[i].event })
+	var b pgx.Batch
+	found := queueVersionLookup(&b, len(rows), func(i int) *experiment.Event {
+		if isOrderRefund(rows[i].event) {
+			return rows[i].event
+		}
+		return nil
+	})
+	if b.Len() == 0 {
+		return rows, nil
+	}
+	if err := tx.SendBatch(ctx, &b).Close(); err != nil {
+		return nil, fmt.Errorf("find the orders of refunds: %w", err)
+	}
 	if len(found) > 0 {
 		rows = slices.Clone(rows)
 	}
@@ -88,23 +123,15 @@ func anonymizeRefunds(ctx context.Context, tx pgx.Tx, rows []eventRow) ([]eventR
 			rows[i].unit, rows[i].event = *key, withAnonymousOrder(*rows[i].event)
 		}
 	}
-	return rows, err
+	return rows, nil
 }
 
 // RecordFunc stores events as the events API does.
 type RecordFunc = func(ctx context.Context, events []experiment.Event) ([]experiment.EventResult, error)
 
-// RecordWithOrders stores events with record, and lets each refund follow its order.
+// RecordWithOrders stores events with record, and lets each refund and each total follow its order.
 func (imp *Importer) RecordWithOrders(ctx context.Context, events []experiment.Event, record RecordFunc) ([]experiment.EventResult, error) {
-	read := func(query func(pgx.Tx) error) error {
-		return pgtx.Read(ctx, imp.db, func(ctx context.Context, tx pgx.Tx) error {
-			if _, err := tx.Exec(ctx, tables.ByKeySQL); err != nil {
-				return err
-			}
-			return query(tx)
-		})
-	}
-	found, err := findChangedVersions(ctx, read, len(events), func(i int) *experiment.Event { return &events[i] })
+	found, err := imp.findChangedVersions(ctx, events)
 	if err != nil {
 		return nil, err
 	} else if len(found) == 0 {
@@ -124,7 +151,7 @@ func (imp *Importer) RecordWithOrders(ctx context.Context, events []experiment.E
 	}
 	inserted, err := imp.followOrders(ctx, events, found)
 	if err != nil {
-		return nil, fmt.Errorf("give refunds to their orders: %w", err)
+		return nil, fmt.Errorf("give purchases to the buyers of their orders: %w", err)
 	}
 	results := make([]experiment.EventResult, len(events))
 	for i, e := range events {
@@ -137,7 +164,7 @@ func (imp *Importer) RecordWithOrders(ctx context.Context, events []experiment.E
 	return results, nil
 }
 
-// followOrders stores the refunds of anonymous orders, and moves the other refunds, which are stored already. It returns the IDs that it has stored.
+// followOrders stores the refunds of anonymous orders, and moves the other events, which are stored already. It returns the IDs that it has stored.
 func (imp *Importer) followOrders(ctx context.Context, events []experiment.Event, found changedVersions) (map[experiment.EventID]bool, error) {
 	var anonymous tables.Events
 	var keys []tables.OrderKey

@@ -12,6 +12,16 @@ import (
 // When an order gets a new buyer, its events go to that buyer, and count there from the time of the change. The earlier buyer keeps
 // copies, which count only in reports with a cutoff before that time.
 
+// carriedStampSQL returns the creation stamp of the event f, which goes to a buyer who has had the order since the given time. A plain
+// total gets a stamp before that time, so that the version which has named the buyer overrules the total.
+func carriedStampSQL(since string) string {
+	stamp := since + ` - interval '1 millisecond'`
+	return `CASE WHEN ` + isPlainTotalSQL + ` AND coalesce(f.created_at, f.received_at) >= ` + since + ` THEN ` + stamp + ` ELSE f.created_at END`
+}
+
+// isPlainTotalSQL is true if the event f is a total that is not a version, and has not followed its order yet.
+const isPlainTotalSQL = `f.items_total >= 0 AND f.valid_from IS NULL`
+
 //nolint:gochecknoglobals // These statements are built once from the list of fields.
 var (
 	// keepCopiesSQL continues with a FROM clause for the events e, which have the additional column left_at. A copy's ID is a version 5
@@ -41,7 +51,9 @@ WITH found AS MATERIALIZED (
 ), copies AS (` + keepCopiesSQL + `
 )
 UPDATE event e SET unit_key = f.new_key, order_id = f.new_order,
-	valid_from = CASE WHEN f.new_key = f.unit_key THEN f.valid_from ELSE greatest(coalesce(f.valid_from, f.occurred_at), f.arrived_at) END
+	valid_from = CASE WHEN f.new_key = f.unit_key THEN f.valid_from WHEN ` + isPlainTotalSQL + ` THEN f.arrived_at
+		ELSE greatest(coalesce(f.valid_from, f.occurred_at), f.arrived_at) END,
+	created_at = CASE WHEN f.new_key = f.unit_key THEN f.created_at ELSE ` + carriedStampSQL(`f.arrived_at`) + ` END
 FROM found f WHERE e.id = f.id`
 
 	// handOverSQL takes the columns of orderHandovers.

@@ -33,20 +33,23 @@ WITH tenure AS (
 			AND (NOT ` + fromFileSQL + ` OR e.items_total >= 0 AND (e.valid_from IS NOT NULL OR $5)))
 		OFFSET 0
 	) e
+), placement AS (
+	SELECT f.*, t.unit_key AS holder, t.order_id AS held_order, t.until, CASE WHEN is_carried THEN t.since ELSE own_from END AS new_from,
+		CASE WHEN is_carried THEN ` + carriedStampSQL(`t.since`) + ` ELSE f.created_at END AS new_stamp
+	FROM found f, tenure t, LATERAL (
+		SELECT t.since > coalesce(own_from, f.occurred_at) OR t.since IS NOT NULL AND t.unit_key <> f.unit_key AND ` + isPlainTotalSQL + `
+	) carried (is_carried)
 ), leaving AS (
-	SELECT id, t.unit_key, 'purchase' AS type, occurred_at, received_at, sender, created_at,
-		` + strings.Replace(tables.PlainColumnsSQL("f."), "f.order_id", "t.order_id", 1) + `,
-		CASE WHEN t.since > coalesce(own_from, occurred_at) THEN t.since ELSE own_from END AS valid_from, t.until AS left_at
-	FROM found f JOIN tenure t ON t.until > coalesce(own_from, occurred_at) AND t.until < coalesce(f.valid_until, 'infinity')
-	WHERE f.type = 'purchase' OR f.valid_until IS NOT NULL AND f.items_total >= 0
+	SELECT id, holder AS unit_key, 'purchase' AS type, occurred_at, received_at, sender, new_stamp AS created_at,
+		` + strings.Replace(tables.PlainColumnsSQL("p."), "p.order_id", "held_order AS order_id", 1) + `, new_from AS valid_from, until AS left_at
+	FROM placement p
+	WHERE until > coalesce(own_from, occurred_at) AND until < coalesce(valid_until, 'infinity') AND (type = 'purchase' OR valid_until IS NOT NULL AND items_total >= 0)
 ), copies AS (` + keepCopiesSQL + `
-), placed AS (
-	SELECT f.id, t.unit_key, t.order_id, start.valid_from
-	FROM found f JOIN tenure t ON t.until IS NOT DISTINCT FROM f.valid_until,
-		LATERAL (SELECT CASE WHEN t.since > coalesce(own_from, f.occurred_at) THEN t.since ELSE own_from END) start (valid_from)
-	WHERE t.unit_key <> f.unit_key OR coalesce(start.valid_from, f.occurred_at) <> coalesce(f.valid_from, f.occurred_at)
 )
-UPDATE event e SET unit_key = p.unit_key, order_id = p.order_id, valid_from = p.valid_from FROM placed p WHERE e.id = p.id`
+UPDATE event e SET unit_key = p.holder, order_id = p.held_order, valid_from = p.new_from, created_at = p.new_stamp
+FROM placement p
+WHERE e.id = p.id AND p.until IS NOT DISTINCT FROM p.valid_until
+	AND (p.holder <> p.unit_key OR coalesce(p.new_from, p.occurred_at) <> coalesce(p.valid_from, p.occurred_at))`
 
 // ReuniteRestoredOrders applies the later changes of orders to the events that have returned from an archive. Call LockOrders first.
 func ReuniteRestoredOrders(ctx context.Context, tx pgx.Tx, keys []tables.OrderKey) error {
@@ -60,8 +63,8 @@ func ReuniteRestoredOrders(ctx context.Context, tx pgx.Tx, keys []tables.OrderKe
 	})
 }
 
-// reuniteOrders gives the events of orders to the buyers of their time, because a refund can name an earlier or a later buyer. Call
-// LockOrders first.
+// reuniteOrders gives the events of orders to the buyers of their time, because a refund or a total can name an earlier or a later buyer.
+// Call LockOrders first.
 func reuniteOrders(ctx context.Context, tx pgx.Tx, keys []tables.OrderKey) error {
 	return changeOrders(ctx, tx, keys, (*storedOrder).queueTimelines)
 }

@@ -71,15 +71,17 @@ func (o *storedOrder) redateFirstVersions(l orderLookup) (changes orderRedatings
 	return changes
 }
 
-// listClaims returns the claims by their time. It omits the plain rows of files, whose order IDs need not be unique.
+// listClaims returns the claims by their time. It omits the plain rows of files, whose order IDs need not be unique, and the plain totals
+// that arrived after a move, which come from the events API.
 func (o *storedOrder) listClaims(l orderLookup) (claims []claim) {
 	isFromTable := o.isFromTable(l)
 	var latestOwn time.Time // the latest time among the totals that have not followed their order to another buyer
 	for _, c := range o.claims {
-		if c.ValidFrom.IsZero() && !c.isCopy() && !isFromTable {
+		sentAt := sequenceTime(c.storedTotal)
+		followsMove := !o.movedAt.IsZero() && c.ReceivedAt.After(o.movedAt)
+		if c.ValidFrom.IsZero() && !c.isCopy() && (!isFromTable || followsMove) {
 			continue
 		}
-		sentAt := sequenceTime(c.storedTotal)
 		if c.at = c.ValidFrom; c.at.IsZero() || c.at.Equal(c.OccurredAt) && c.at.After(sentAt) {
 			c.at = sentAt
 		}
