@@ -39,10 +39,6 @@ func isOrderRefund(e *experiment.Event) bool {
 	return e.Order != "" && e.ItemsTotal != nil && *e.ItemsTotal < 0 && tables.SenderOf(e) == experiment.SenderServer
 }
 
-func isOrderTotal(e *experiment.Event) bool {
-	return e.Order != "" && e.ItemsTotal != nil && *e.ItemsTotal >= 0
-}
-
 // changedVersions maps the index of each event of an order with versions to the order's anonymous key, or to nil.
 type changedVersions map[int]*[16]byte
 
@@ -55,7 +51,7 @@ func queueVersionLookup(b *pgx.Batch, n int, eventAt func(int) *experiment.Event
 	var anonymousIDs []zeronull.Text
 	for i := range n {
 		e, anonymousID := eventAt(i), ""
-		if e == nil || !isOrderRefund(e) && !isOrderTotal(e) {
+		if e == nil || !isOrderRefund(e) && !tables.IsOrderTotal(e) {
 			continue
 		} else if isOrderRefund(e) {
 			anonymousID = ordertable.AnonymousID(e.Unit.Type, e.Order)
@@ -80,7 +76,7 @@ func queueVersionLookup(b *pgx.Batch, n int, eventAt func(int) *experiment.Event
 
 // findChangedVersions needs one round trip if an event has an order ID, and none otherwise.
 func (imp *Importer) findChangedVersions(ctx context.Context, events []experiment.Event) (found changedVersions, err error) {
-	if !slices.ContainsFunc(events, func(e experiment.Event) bool { return isOrderRefund(&e) || isOrderTotal(&e) }) {
+	if !slices.ContainsFunc(events, func(e experiment.Event) bool { return isOrderRefund(&e) || tables.IsOrderTotal(&e) }) {
 		return changedVersions{}, nil
 	}
 	err = imp.db.Read(ctx, func(ctx context.Context, c *pgx.Conn) error {
