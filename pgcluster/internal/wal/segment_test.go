@@ -92,3 +92,33 @@ func TestTimelineAt(t *testing.T) {
 		}
 	}
 }
+
+func TestDir_FindMissingSwitch(t *testing.T) {
+	t.Parallel()
+	const at = smallSegment + 100
+	once := pgcluster.Lineage{{Parent: 1, At: at, Child: 2}}
+	twice := pgcluster.Lineage{once[0], {Parent: 2, At: at + 100, Child: 3}}
+	written, recycled := newWALBuilder().wal[:smallSegment], make([]byte, smallSegment)
+	for name, tt := range map[string]struct {
+		lineage pgcluster.Lineage
+		files   map[pgcluster.Timeline][]byte
+		want    bool
+	}{
+		"only the old timeline":                  {once, map[pgcluster.Timeline][]byte{1: written}, true},
+		"both timelines":                         {once, map[pgcluster.Timeline][]byte{1: written, 2: written}, false},
+		"only the new timeline":                  {once, map[pgcluster.Timeline][]byte{2: written}, false},
+		"an unwritten file of the new timeline":  {once, map[pgcluster.Timeline][]byte{1: written, 2: recycled}, true},
+		"two switches, and the last timeline":    {twice, map[pgcluster.Timeline][]byte{1: written, 3: written}, false},
+		"two switches, and the timeline between": {twice, map[pgcluster.Timeline][]byte{1: written, 2: written}, true},
+	} {
+		d := Dir{Path: t.TempDir()}
+		for timeline, content := range tt.files {
+			if err := os.WriteFile(d.file(segmentOf(timeline, at, smallSegment).Name()), content, 0o600); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if got, found := d.FindMissingSwitch(tt.lineage); found != tt.want || found && got != at {
+			t.Errorf("%s: the result is %v, %v, want %v", name, got, found, tt.want)
+		}
+	}
+}
