@@ -19,6 +19,10 @@ const MovedType = "(moved purchase)"
 // and the rows of files have.
 const IndexedSQL = `get_byte(uuid_send(e.id), 6) / 16 = 5`
 
+// NotFromFileSQL is true if the column id belongs to an event from the events API. Versions and the rows of files have UUIDs of version 5.
+// So do the copies that an order's earlier buyer keeps, in which the variant digit 0 marks the copy of an event from the API.
+const NotFromFileSQL = `(substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0')`
+
 // NewEventID returns a random ID for which IndexedSQL is true.
 func NewEventID() [16]byte { return uuid.NewSHA1(uuid.New(), nil) }
 

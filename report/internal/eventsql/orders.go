@@ -16,9 +16,8 @@ const (
 			e.items_total, e.discounts, e.currency, e.order_id, e.sender`
 
 	// isUnsequencedSQL is true for a total whose arrival says nothing about its age: the total has no creation stamp, and is not a
-	// version or the row of a file, which have UUIDs of version 5.
-	isUnsequencedSQL = `is_unstamped AND valid_from IS NULL AND ` + isNotFromFileSQL
-	isNotFromFileSQL = `substr(id::text, 15, 1) <> '5'`
+	// version or the row of a file.
+	isUnsequencedSQL = `is_unstamped AND valid_from IS NULL AND ` + ordertable.NotFromFileSQL
 
 	// effectiveTimeSQL is when the event e took effect. For a version of an order, occurred_at is when the order was placed.
 	effectiveTimeSQL = `coalesce(e.valid_from, e.occurred_at)`
@@ -96,7 +95,7 @@ func repeatsTimeSQL(q *Query) string {
 	together := q.Arg(SentTogetherWithin, "interval")
 	followsFirst, precedesFirst := `sequence_at > `+first+` OVER alike + `+together, `sequence_at < `+first+` OVER alike - `+together
 	return `valid_from IS NULL AND CASE WHEN items_total >= 0 THEN sequence_at > ` + firstAlike + ` AND ` + followsFirst + `
-			ELSE ` + isNotFromFileSQL + ` AND ` + firstAlike + ` IS NOT NULL AND (` + followsFirst + ` OR ` + precedesFirst + `) END`
+			ELSE ` + ordertable.NotFromFileSQL + ` AND ` + firstAlike + ` IS NOT NULL AND (` + followsFirst + ` OR ` + precedesFirst + `) END`
 }
 
 func alikeWindowSQL() string {

@@ -98,6 +98,9 @@ func isVersionSQL() string {
 	return fmt.Sprint(`dated AND amount >= 0 AND trust = `, int(experiment.SenderServer))
 }
 
+// isNotFromFileSQL is the equivalent of ordertable.NotFromFileSQL.
+const isNotFromFileSQL = `(substring(name, 15, 1) != '5' OR substring(name, 20, 1) = '0')`
+
 // forceReadSQL returns an always-true condition that mentions columns. ClickHouse 18.16 does not read a column that
 // only lambdas refer to.
 func forceReadSQL(columns string) string { return `NOT ignore(` + columns + `)` }
@@ -110,7 +113,7 @@ SELECT name FROM (
 	SELECT name, sent_at, occurred_at, is_total, times, sents, are_totals FROM (
 		SELECT exposed, minIf(sent, amount >= 0) AS first_sent, groupArray(name) AS names, groupArray(dated) AS dateds, groupArray(occurred) AS times,
 			groupArray(sent) AS sents, groupArray(amount >= 0) AS are_totals
-		FROM %[1]s AND named AND (amount >= 0 OR substring(name, 15, 1) != '5') AND NOT (dated AND NOT unstamped AND t > occurred AND sent = t)
+		FROM %[1]s AND named AND (amount >= 0 OR `+isNotFromFileSQL+`) AND NOT (dated AND NOT unstamped AND t > occurred AND sent = t)
 		GROUP BY person, exposed, beyond, order_name, trust
 		HAVING count() > 1 AND max(sent) > %[2]s
 	)
@@ -150,7 +153,7 @@ func (r *session) ordersSQL(purchases string, c eventsql.EventFilter) string {
 		isLate += ` OR name IN (` + lateChangesSQL(purchases, cutoff) + `)`
 	}
 	isVersion := isVersionSQL()
-	const isUnsequenced = `amount > 0 AND unstamped AND NOT dated AND substring(name, 15, 1) != '5'`
+	const isUnsequenced = `amount > 0 AND unstamped AND NOT dated AND ` + isNotFromFileSQL
 	grouped := `
 	SELECT person, cell, part, exposed, ` + isLate + ` AS changed_late, beyond, named, groupArray(occurred) AS ts, groupArray(sent) AS rs, groupArray(name) AS names,
 		groupArray(amount) AS amounts, groupArray(off) AS offs, groupArray(code) AS codes, groupArray(val) AS vals, groupArray(unsigned) AS unsigneds,

@@ -47,7 +47,12 @@ type tenure struct {
 // isFromTable reports whether a trigger or a query of release 0.5 has reported the order, so that its totals are versions even
 // without the column valid_from.
 func (o *storedOrder) isFromTable(l orderLookup) bool {
-	return slices.ContainsFunc(o.claims, func(c claim) bool { return !c.CreatedAt.IsZero() || c.isAnchor(l) || c.isLaterAnchor(l) })
+	return slices.ContainsFunc(o.claims, func(c claim) bool { return !c.CreatedAt.IsZero() }) || o.hasAnchor(l)
+}
+
+// hasAnchor reports whether release 0.5 has stored a version of the order.
+func (o *storedOrder) hasAnchor(l orderLookup) bool {
+	return slices.ContainsFunc(o.claims, func(c claim) bool { return c.isAnchor(l) || c.isLaterAnchor(l) })
 }
 
 // redateFirstVersions finds the versions that were stored as if their order were new, while an archive of release 0.5 had the earlier versions.

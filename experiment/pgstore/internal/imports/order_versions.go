@@ -169,10 +169,15 @@ func (u *orderUpdate) namesEarlierBuyer() bool {
 	return u.changesBuyer() || u.CreatedAt.Before(u.candidates.movedAt)
 }
 
-// findNextStamp returns the stamp of the stored version that follows an outdated version.
+// findNextStamp returns the stamp of the stored version that follows this version, or the zero time. A stamped total without valid_from
+// comes from the events API, unless release 0.5 has stored the order's versions.
 func (u *orderUpdate) findNextStamp() time.Time {
-	next := slices.IndexFunc(u.holder.totals, func(t storedTotal) bool { return t.CreatedAt.After(u.CreatedAt) })
-	return u.holder.totals[next].CreatedAt
+	for _, t := range u.listTotals() {
+		if t.CreatedAt.After(u.CreatedAt) && (!t.ValidFrom.IsZero() || u.candidates.hasAnchor(orderLookup{unitType: u.Unit.Type, order: u.Order})) {
+			return t.CreatedAt
+		}
+	}
+	return time.Time{}
 }
 
 // changesBuyer reports whether the version gives a stored order to another unit. An anonymized order stays anonymous, and an erased
@@ -182,9 +187,7 @@ func (u *orderUpdate) changesBuyer() bool {
 }
 
 // isOutdated reports whether a version with a later stamp is stored.
-func (u *orderUpdate) isOutdated() bool {
-	return u.isStamped() && slices.ContainsFunc(u.listTotals(), func(t storedTotal) bool { return t.CreatedAt.After(u.CreatedAt) })
-}
+func (u *orderUpdate) isOutdated() bool { return u.isStamped() && !u.findNextStamp().IsZero() }
 
 func (u *orderUpdate) listTotals() []storedTotal {
 	if u.holder == nil {
