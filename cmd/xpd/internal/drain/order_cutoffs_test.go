@@ -25,12 +25,7 @@ func TestOrders_fromSeveralPathsAtTheStop(t *testing.T) {
 		}
 	}
 	refund := func(buyer string) experiment.Event { return purchase(buyer, -300, time.Time{}) }
-	sendOrder := func(s *shop) {
-		e := purchase("1", 1000, time.Time{})
-		e.ID = experiment.EventID(uuid.New())
-		_, err := s.server.Store.Record(s.t.Context(), []experiment.Event{e})
-		testkit.NoError(s.t, err)
-	}
+	sendOrder := func(s *shop) { s.record(uuid.New(), purchase("1", 1000, time.Time{})) }
 	for name, c := range map[string]struct {
 		before, after func(*shop)
 		want          string
@@ -75,11 +70,23 @@ func TestOrders_fromSeveralPathsAtTheStop(t *testing.T) {
 		},
 		"a refund names the next buyer before the order moves": {func(s *shop) {
 			s.loadFile(purchase("1", 1000, placed))
-			e := refund("2")
-			e.ID = experiment.EventID(uuid.New())
-			_, err := s.server.Store.Record(s.t.Context(), []experiment.Event{e})
-			testkit.NoError(s.t, err)
+			s.record(uuid.New(), refund("2"))
 		}, func(s *shop) { s.loadFile(purchase("2", 1000, time.Now())) }, "map[1:[1 700]]"},
+		"an order with an outdated purchase moves": {func(s *shop) {
+			s.loadFile(purchase("1", 1000, placed), purchase("1", 600, placed.Add(time.Minute)))
+			sendOrder(s)
+		}, func(s *shop) { s.loadFile(purchase("2", 600, time.Now())) }, "map[1:[1 600]]"},
+		"an order moves after a late refund with the time of placing": {func(s *shop) { s.loadFile(purchase("1", 1000, placed)) }, func(s *shop) {
+			s.record(uuid.New(), refund("1"))
+			s.loadFile(purchase("2", 1000, time.Now()))
+		}, "map[1:[1 1000]]"},
+		"a cancellation with a derived ID overtakes the move": {func(s *shop) {
+			s.loadFile(purchase("1", 1000, placed))
+			cancellation, movedAt := purchase("1", 0, time.Time{}), placed.Add(time.Minute)
+			cancellation.OccurredAt, cancellation.CreatedAt = movedAt.Add(time.Millisecond), movedAt.Add(time.Millisecond)
+			s.record(uuid.NewSHA1(uuid.Nil, nil), cancellation)
+			s.loadFile(purchase("2", 1000, movedAt))
+		}, func(*shop) {}, "map[2:[1 1000]]"},
 		"a refund is loaded again after a sign-in": {func(s *shop) {
 			s.loadFile(purchase("guest", 1000, time.Time{}), refund("guest"))
 			testkit.NoError(s.t, s.server.Store.Alias(s.t.Context(), user("guest"), user("1")))
@@ -98,6 +105,13 @@ func TestOrders_fromSeveralPathsAtTheStop(t *testing.T) {
 			}
 		})
 	}
+}
+
+// record stores an event as the events API does.
+func (s *shop) record(id uuid.UUID, e experiment.Event) {
+	s.t.Helper()
+	e.ID = experiment.EventID(id)
+	testkit.Must(s.server.Store.Record(s.t.Context(), []experiment.Event{e}))(s.t)
 }
 
 func (s *shop) loadFile(events ...experiment.Event) {

@@ -129,6 +129,9 @@ func (f *fixture) prepareComparison(c check, s subject) (*comparison, []shopmode
 
 func (f *fixture) compare(c check, s subject) []mismatch {
 	cmp, units := f.prepareComparison(c, s)
+	if c.settings.By == "version" && !slices.ContainsFunc(units, func(u shopmodel.Unit) bool { return u.Segment("version") != "" }) {
+		c.settings.By = "" // A single story may lack the property, and xpd then refuses the breakdown.
+	}
 	engines := slices.Sorted(maps.Keys(f.reporters))
 	reports := make([]content.Report, len(engines))
 	var readers errgroup.Group
