@@ -87,9 +87,29 @@ func TestOrders_fromSeveralPathsAtTheStop(t *testing.T) {
 			s.record(uuid.NewSHA1(uuid.Nil, nil), cancellation)
 			s.loadFile(purchase("2", 1000, movedAt))
 		}, func(*shop) {}, "map[2:[1 1000]]"},
+		"a purchase and a refund under a merged ID follow their order": {func(s *shop) {
+			s.signIn("guest", "1")
+			s.record(uuid.New(), purchase("guest", 1000, time.Time{}))
+			s.record(uuid.New(), refund("guest"))
+			s.loadFile(purchase("1", 1000, placed), purchase("2", 1000, placed.Add(time.Minute)))
+		}, func(*shop) {}, "map[2:[1 700]]"},
+		"a purchase and a refund under a merged ID arrive after the move": {func(s *shop) {
+			s.signIn("guest", "1")
+			s.loadFile(purchase("1", 1000, placed), purchase("2", 1000, placed.Add(time.Minute)))
+			s.record(uuid.New(), purchase("guest", 1000, time.Time{}))
+			s.record(uuid.New(), refund("guest"))
+		}, func(*shop) {}, "map[2:[1 700]]"},
+		"a purchase without an order ID is loaded again after a sign-in": {func(s *shop) {
+			for _, buyer := range []string{"guest", "1"} {
+				e := purchase(buyer, 1000, time.Time{})
+				e.Order = ""
+				s.loadFile(e)
+				s.signIn("guest", "1")
+			}
+		}, func(*shop) {}, "map[1:[1 1000]]"},
 		"a refund is loaded again after a sign-in": {func(s *shop) {
 			s.loadFile(purchase("guest", 1000, time.Time{}), refund("guest"))
-			testkit.NoError(s.t, s.server.Store.Alias(s.t.Context(), user("guest"), user("1")))
+			s.signIn("guest", "1")
 			s.loadFile(purchase("1", 1000, time.Time{}), refund("1"))
 		}, func(*shop) {}, "map[1:[1 700]]"},
 	} {
@@ -105,6 +125,11 @@ func TestOrders_fromSeveralPathsAtTheStop(t *testing.T) {
 			}
 		})
 	}
+}
+
+func (s *shop) signIn(visitor, account string) {
+	s.t.Helper()
+	testkit.NoError(s.t, s.server.Store.Alias(s.t.Context(), user(visitor), user(account)))
 }
 
 // record stores an event as the events API does.

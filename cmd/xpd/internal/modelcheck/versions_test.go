@@ -39,7 +39,7 @@ func (s *sender) sendLateCopy(o shopmodel.Order) {
 		return
 	}
 	purchase := purchaseOf(first)
-	purchase.At, purchase.Properties = purchase.At.Add(time.Millisecond), nil
+	purchase.At, purchase.Properties, purchase.User = purchase.At.Add(time.Millisecond), nil, s.chooseMergedID(first.Buyer, o)
 	s.send(message{Event: purchase, orderID: o.ID, sentAt: first.At, via: viaHTTP, round: min(roundOf(first.At)+s.IntN(3), lastRound)})
 }
 
@@ -51,10 +51,30 @@ func (s *sender) cancelForEarlierBuyers(o shopmodel.Order) {
 		if earlier.Status != shopmodel.Paid || v.Buyer == earlier.Buyer || s.erasureOf(earlier.Buyer).Before(endOfTime) || !s.oneIn(2) {
 			continue
 		}
-		cancellation := shopmodel.Event{At: v.At.Add(time.Microsecond), User: earlier.Buyer, Type: shopmodel.Purchase}
+		cancellation := shopmodel.Event{At: v.At.Add(time.Microsecond), User: s.chooseMergedID(earlier.Buyer, o), Type: shopmodel.Purchase}
 		cancellation.Currency = earlier.Currency
 		s.send(message{Event: cancellation, orderID: o.ID, sentAt: cancellation.At, via: pick(s.random, viaTrack, viaHTTP, viaQueue), hasDerivedID: s.oneIn(4)})
 	}
+}
+
+// chooseMergedID often returns another ID of an order's buyer, if xpd has merged the IDs before the order. An order from before an exposure
+// keeps its ID, because a unit's history has only the events of the exposed ID.
+func (s *sender) chooseMergedID(buyer string, o shopmodel.Order) string {
+	begin := endOfTime
+	for _, v := range o.Versions {
+		begin = slices.MinFunc([]time.Time{begin, v.At, v.PlacedAt}, time.Time.Compare)
+	}
+	ids := []string{buyer}
+	for _, in := range s.original.SignIns {
+		if (buyer == in.Account || buyer == in.Anonymous) && roundOf(in.At) < roundOf(begin) {
+			ids = append(ids, in.Account, in.Anonymous)
+		}
+	}
+	isHistory := slices.ContainsFunc(s.original.Exposures, func(e shopmodel.Exposure) bool { return accountOf(e.User) == accountOf(buyer) && e.At.After(begin) })
+	if len(ids) == 1 || isHistory {
+		return buyer
+	}
+	return pick(s.random, ids...)
 }
 
 // sendByTimeCursor dates later versions from the column updated_at.
@@ -130,7 +150,7 @@ func (s *sender) sendRefunds(seen shopmodel.Order, refunds []shopmodel.Refund) [
 		if v := versionAt(seen, r.At); v.Status == shopmodel.Paid {
 			buyer = v.Buyer
 		}
-		refund := shopmodel.Event{At: r.At, User: buyer, Type: shopmodel.Purchase, Value: r.Value, Amounts: r.Amounts}
+		refund := shopmodel.Event{At: r.At, User: s.chooseMergedID(buyer, seen), Type: shopmodel.Purchase, Value: r.Value, Amounts: r.Amounts}
 		m := message{Event: refund, orderID: seen.ID, sentAt: r.At, via: pick(s.random, viaTrack, viaHTTP, viaQueue)}
 		for _, v := range seen.Versions {
 			m.buyers = append(m.buyers, v.Buyer)

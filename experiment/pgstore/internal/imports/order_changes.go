@@ -19,7 +19,9 @@ import (
 
 // findChangedVersionsSQL selects the events whose orders have versions, with the anonymous key of the order if its buyer was erased.
 // Only a refund has an anonymous_id. The refund may name a later buyer of the row, unless that unit has its own order with the ID.
-const findChangedVersionsSQL = `
+//
+//nolint:gochecknoglobals // The statement is built once.
+var findChangedVersionsSQL = `
 SELECT i, erased.unit_key
 FROM unnest($1::integer[], $2::uuid[], $3::text[], $4::text[]) batch (i, unit_key, order_id, anonymous_id)
 LEFT JOIN LATERAL (
@@ -32,7 +34,8 @@ LEFT JOIN LATERAL (
 	SELECT FROM event e WHERE erased.unit_key IS NOT NULL AND e.unit_key = batch.unit_key AND e.order_id = batch.order_id AND ` + trustedTotalSQL + ` OFFSET 0)
 WHERE erased.unit_key IS NOT NULL OR EXISTS (
 	SELECT FROM event e
-	WHERE e.order_id = batch.order_id AND ` + fromFileSQL + ` AND e.unit_key = batch.unit_key AND num_nonnulls(e.valid_from, e.valid_until, e.created_at) > 0
+	WHERE e.order_id = batch.order_id AND ` + fromFileSQL + ` AND e.unit_key = ANY (` + identityKeysSQL(`batch.unit_key`) + `)
+		AND num_nonnulls(e.valid_from, e.valid_until, e.created_at) > 0
 	OFFSET 0)`
 
 func isOrderRefund(e *experiment.Event) bool {

@@ -16,28 +16,39 @@ import (
 // sameBatchWithin covers the microseconds that separate the arrival times of one batch.
 const sameBatchWithin = time.Millisecond
 
+// identityKeysSQL returns an array of a unit's key and the keys of the IDs that were merged with the unit. A key can occur twice.
+func identityKeysSQL(key string) string {
+	return `ARRAY(SELECT other.unit_key FROM alias own JOIN alias other USING (person) WHERE own.unit_key = ` + key + `) || ` + key
+}
+
 // followTimelineSQL distributes an order's events over the tenures $1 to $4. Each event goes to the tenure with which it ends, and leaves a
 // copy in each earlier tenure in which it was in effect. A refund's copies are made only from the refund itself, so that their IDs prevent
-// duplicates. Refunds from files stay, and so do plain totals from files unless $5 is true.
+// duplicates. Refunds from files stay, and so do plain totals from files unless $5 is true. An event from the API that names a merged ID
+// of a buyer is treated as that buyer's event.
 //
 //nolint:gochecknoglobals // The statement is built once from the list of fields.
 var followTimelineSQL = `
 WITH tenure AS (
 	SELECT * FROM unnest($1::uuid[], $2::text[], $3::timestamptz[], $4::timestamptz[]) tenure (unit_key, order_id, since, until)
+), member AS (
+	SELECT DISTINCT ON (m.unit_key, order_id) m.unit_key, order_id, t.unit_key AS buyer
+	FROM tenure t, unnest(` + identityKeysSQL(`t.unit_key`) + `) m (unit_key)
+	ORDER BY m.unit_key, order_id, m.unit_key = t.unit_key DESC, since DESC NULLS LAST
 ), found AS MATERIALIZED (
-	SELECT e.*, CASE WHEN e.items_total >= 0 THEN e.valid_from END AS own_from
-	FROM (SELECT DISTINCT unit_key, order_id FROM tenure) buyer
+	SELECT e.*, m.buyer, CASE WHEN e.items_total >= 0 THEN e.valid_from END AS own_from
+	FROM member m
 	CROSS JOIN LATERAL (
 		SELECT * FROM event e
-		WHERE e.unit_key = buyer.unit_key AND e.order_id = buyer.order_id AND (e.valid_until IS NOT NULL OR e.type <> '` + movedType + `'
-			AND (NOT ` + fromFileSQL + ` OR e.items_total >= 0 AND (e.valid_from IS NOT NULL OR $5)))
+		WHERE e.unit_key = m.unit_key AND e.order_id = m.order_id AND (m.unit_key = m.buyer OR NOT ` + fromFileSQL + `)
+			AND (e.valid_until IS NOT NULL OR e.type <> '` + movedType + `'
+				AND (NOT ` + fromFileSQL + ` OR e.items_total >= 0 AND (e.valid_from IS NOT NULL OR $5)))
 		OFFSET 0
 	) e
 ), placement AS (
 	SELECT f.*, t.unit_key AS holder, t.order_id AS held_order, t.until, CASE WHEN is_carried THEN t.since ELSE own_from END AS new_from,
 		CASE WHEN is_carried THEN ` + carriedStampSQL(`t.since`) + ` ELSE f.created_at END AS new_stamp
 	FROM found f, tenure t, LATERAL (
-		SELECT t.since > coalesce(own_from, f.occurred_at) OR t.since IS NOT NULL AND t.unit_key <> f.unit_key AND ` + isPlainTotalSQL + `
+		SELECT t.since > coalesce(own_from, f.occurred_at) OR t.since IS NOT NULL AND t.unit_key <> f.buyer AND ` + isPlainTotalSQL + `
 	) carried (is_carried)
 ), leaving AS (
 	SELECT id, holder AS unit_key, 'purchase' AS type, occurred_at, received_at, sender, new_stamp AS created_at,
@@ -49,7 +60,7 @@ WITH tenure AS (
 UPDATE event e SET unit_key = p.holder, order_id = p.held_order, valid_from = p.new_from, created_at = p.new_stamp
 FROM placement p
 WHERE e.id = p.id AND p.until IS NOT DISTINCT FROM p.valid_until
-	AND (p.holder <> p.unit_key OR coalesce(p.new_from, p.occurred_at) <> coalesce(p.valid_from, p.occurred_at))`
+	AND (p.holder <> p.buyer OR coalesce(p.new_from, p.occurred_at) <> coalesce(p.valid_from, p.occurred_at))`
 
 // ReuniteRestoredOrders applies the later changes of orders to the events that have returned from an archive. Call LockOrders first.
 func ReuniteRestoredOrders(ctx context.Context, tx pgx.Tx, keys []tables.OrderKey) error {

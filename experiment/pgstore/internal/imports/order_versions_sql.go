@@ -27,25 +27,27 @@ SELECT coalesce(array_agg(i - 1) FILTER (WHERE removed.is_anonymous IS NOT NULL)
 FROM unnest($1::text[]) WITH ORDINALITY batch (id, i)
 CROSS JOIN LATERAL (SELECT bool_or(is_anonymous) AS is_anonymous FROM removed_order WHERE hash = batch.id::uuid) removed`
 
-	// findPlainTotalsSQL returns the zero-based indexes of the orders $1 that the units $2, or IDs that were merged with them, have sent through
-	// the events API. It reads the events of each unit once.
-	findPlainTotalsSQL = `
+	redateSQL = `
+UPDATE event SET created_at = dates.created_at, valid_from = dates.valid_from
+FROM unnest($1::uuid[], $2::timestamptz[], $3::timestamptz[]) dates (id, created_at, valid_from) WHERE event.id = dates.id`
+)
+
+// findPlainTotalsSQL returns the zero-based indexes of the orders $1 that the units $2, or IDs that were merged with them, have sent through
+// the events API. It reads the events of each unit once.
+//
+//nolint:gochecknoglobals // The statement is built once.
+var findPlainTotalsSQL = `
 WITH batch AS (SELECT * FROM unnest($1::text[], $2::uuid[], $3::integer[]) batch (order_id, unit_key, i)),
 sent AS MATERIALIZED (
 	SELECT DISTINCT buyer.unit_key, e.order_id FROM (SELECT DISTINCT unit_key FROM batch) buyer
 	CROSS JOIN LATERAL (
 		SELECT e.order_id FROM event e
-		WHERE e.unit_key = ANY (ARRAY(SELECT other.unit_key FROM alias own JOIN alias other USING (person) WHERE own.unit_key = buyer.unit_key) || buyer.unit_key)
+		WHERE e.unit_key = ANY (` + identityKeysSQL(`buyer.unit_key`) + `)
 			AND e.type = 'purchase' AND NOT ` + fromFileSQL + ` AND ` + serverTotalSQL + `
 		OFFSET 0
 	) e
 )
 SELECT ARRAY(SELECT i FROM batch WHERE ((unit_key, order_id) IN (TABLE sent)) IS TRUE)`
-
-	redateSQL = `
-UPDATE event SET created_at = dates.created_at, valid_from = dates.valid_from
-FROM unnest($1::uuid[], $2::timestamptz[], $3::timestamptz[]) dates (id, created_at, valid_from) WHERE event.id = dates.id`
-)
 
 // orderRedatings has the arguments of redateSQL.
 type orderRedatings struct {
