@@ -99,6 +99,11 @@ func (b eventBatch) storePlainEvents(ctx context.Context, tx pgx.Tx, now time.Ti
 		if len(corrections.copies) > 0 {
 			b.rows = slices.SortedFunc(slices.Values(slices.Concat(b.rows, corrections.copies)), compareEventRows)
 		}
+		var notes []string
+		if b.rows, notes, err = skipMergedRows(ctx, tx, b.file.IDs, b.rows); err != nil {
+			return result, err
+		}
+		result.Remarks = append(result.Remarks, notes...)
 	}
 	if b.rows, err = anonymizeRefunds(ctx, tx, b.rows); err != nil {
 		return result, err
