@@ -56,6 +56,19 @@ func TestVerdictChange_noticesALossWithoutAWinner(t *testing.T) {
 	}
 }
 
+func TestVerdict_namesALossInAnotherCurrency(t *testing.T) {
+	t.Parallel()
+	m := content.Metric{Metric: "sales", DefinedAs: &experiment.Metric{Guardrail: true}, Results: []content.Result{newResult("a", 10, 0, 0), newResult("b", 10, 0.1, 0.8)}}
+	m.Others = []content.InCurrency{{Currency: "USD", Results: []content.Result{newResult("a", 10, 0, 0), newResult("b", 5, -5, 0.001)}}}
+	r := content.Report{Alpha: 0.05, Treatments: []content.Treatment{{Exposed: 9}}, StoppedAt: new(time.Time), Metrics: []content.Metric{m}}
+	if got := r.Verdict(m); !strings.Contains(got, "; worse in USD: b") {
+		t.Errorf("the summary %q does not name the loss in USD", got)
+	}
+	if got := r.RunVerdict().Guardrails; len(got) != 1 || got[0].Finding != content.Worse {
+		t.Errorf("the recorded guardrails are %+v, want b to be worse", got)
+	}
+}
+
 func TestWriteText_saysHowDaysDifferFromTheRun(t *testing.T) {
 	t.Parallel()
 	m := content.Metric{Metric: "sales", DefinedAs: &experiment.Metric{BaselineDays: 7}}

@@ -84,7 +84,22 @@ func (r Report) Verdict(m Metric) string {
 			parts = append(parts, v.Label()+": "+strings.Join(byFinding[v], ", "))
 		}
 	}
+	for _, in := range m.Currencies()[1:] {
+		if worse := r.listWorseOn(in); len(worse) > 0 {
+			parts = append(parts, "worse in "+in.Currency+": "+strings.Join(worse, ", "))
+		}
+	}
 	return strings.Join(parts, "; ") + r.sampleSizeHint(m, clearest)
+}
+
+// listWorseOn returns the treatments whose verdict on m is Worse.
+func (r Report) listWorseOn(m Metric) (treatments []string) {
+	for _, result := range m.Results {
+		if result.Comparison != nil && r.Find(m, *result.Comparison) == Worse {
+			treatments = append(treatments, result.Treatment)
+		}
+	}
+	return treatments
 }
 
 // Find returns the verdict (the Finding) for a comparison on metric m.

@@ -99,13 +99,18 @@ func (r Report) RunVerdict() RunVerdict {
 }
 
 // listGuardrailVerdicts omits the guardrails that cannot be trusted, because the report has another warning for the cause.
+// A treatment that is worse in any currency is worse on the guardrail.
 func (r Report) listGuardrailVerdicts() (out []GuardrailVerdict) {
 	for _, m := range r.Metrics {
 		for _, result := range m.Results {
 			if m.DefinedAs == nil || !m.DefinedAs.Guardrail || result.Comparison == nil {
 				continue
 			}
-			if finding := r.Find(m, *result.Comparison); finding != Untrusted {
+			finding := r.Find(m, *result.Comparison)
+			if slices.ContainsFunc(m.Currencies(), func(in Metric) bool { return slices.Contains(r.listWorseOn(in), result.Treatment) }) {
+				finding = Worse
+			}
+			if finding != Untrusted {
 				out = append(out, GuardrailVerdict{Metric: m.Metric, Treatment: result.Treatment, Finding: finding})
 			}
 		}
