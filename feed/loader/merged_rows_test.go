@@ -15,6 +15,7 @@ func TestEvents_loadedAgainUnderAMergedID(t *testing.T) {
 	b := newFixture(t)
 	byContent := b.newImportLoader(func(e *csvimport.Events) { e.OrderColumn = "" })
 	byID := b.newImportLoader(func(e *csvimport.Events) { e.OrderColumn, e.IDColumn = "", "o" })
+	byOrder := b.newImportLoader(func(e *csvimport.Events) { e.IDColumn = "o" })
 	for i, c := range []struct {
 		name                  string
 		load                  orderLoader
@@ -22,8 +23,9 @@ func TestEvents_loadedAgainUnderAMergedID(t *testing.T) {
 		isOtherUser           bool
 		events                int
 	}{
-		{name: "the same row", load: byContent, first: "10:01:02Z,5", second: "10:01:02Z,5", remark: "skipped 1 event that a merged ID", events: 1},
-		{name: "the same refund", load: byContent, first: "10:01:02Z,-5", second: "10:01:02Z,-5", remark: "skipped 1 event that a merged ID", events: 1},
+		{name: "the same row", load: byContent, first: "10:01:02Z,5", second: "10:01:02Z,5", remark: "skipped 1 event that xpd already has", events: 1},
+		{name: "the same refund", load: byContent, first: "10:01:02Z,-5", second: "10:01:02Z,-5", remark: "skipped 1 event that xpd already has", events: 1},
+		{name: "the refund of an order", load: byOrder, first: "00:00:00Z,-5", second: "00:00:00Z,-5", remark: "skipped 1 event that xpd already has", events: 1},
 		{name: "another amount", load: byContent, first: "10:01:02Z,5", second: "10:01:02Z,6", events: 2},
 		{name: "another time", load: byContent, first: "10:01:02Z,5", second: "10:01:03Z,5", events: 2},
 		{name: "another user", load: byContent, first: "10:01:02Z,5", second: "10:01:02Z,5", isOtherUser: true, events: 2},
@@ -37,7 +39,7 @@ func TestEvents_loadedAgainUnderAMergedID(t *testing.T) {
 			account.ID += "2"
 		}
 		line := "1," + account.ID + ",2026-01-02T" + c.second
-		if got := c.load(line); !strings.Contains(got, c.remark) || c.remark == "" && strings.Contains(got, "merged ID") {
+		if got := c.load(line); !strings.Contains(got, c.remark) || c.remark == "" && strings.Contains(got, "another ID") {
 			t.Errorf("%s: the remarks are %q, want %q", c.name, got, c.remark)
 		}
 		if got := c.load(line); strings.Contains(got, "count twice") {

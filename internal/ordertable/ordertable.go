@@ -19,12 +19,26 @@ const MovedType = "(moved purchase)"
 // and the rows of files have.
 const IndexedSQL = `get_byte(uuid_send(e.id), 6) / 16 = 5`
 
-// NotFromFileSQL is true if the column id belongs to an event from the events API. Versions and the rows of files have UUIDs of version 5.
-// So do the copies that an order's earlier buyer keeps, in which the variant digit 0 marks the copy of an event from the API.
-const NotFromFileSQL = `(substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0')`
+// Versions, the rows of files and the copies that an order's earlier buyers keep all have UUIDs of version 5. The variant digit of such a
+// UUID tells the event's origin: 0 is the copy of an event from the API, 1 is a version or its copy, and a file's row has a standard variant.
+const (
+	// NotFromFileSQL is true if the column id belongs to an event from the events API.
+	NotFromFileSQL = `(substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0')`
 
-// NewEventID returns a random ID for which IndexedSQL is true.
-func NewEventID() [16]byte { return uuid.NewSHA1(uuid.New(), nil) }
+	// FromTableSQL is true if the column id belongs to a version. The column valid_from cannot show that, because a plain total gets that
+	// column when its order moves.
+	FromTableSQL = `(substr(id::text, 15, 1) = '5' AND substr(id::text, 20, 1) = '1')`
+
+	// CopyVariantSQL is the variant digit for a copy of the event with the column id.
+	CopyVariantSQL = `CASE WHEN ` + NotFromFileSQL + ` THEN '0' ELSE substr(id::text, 20, 1) END`
+)
+
+// NewEventID returns a random ID for a version, for which IndexedSQL and FromTableSQL are true.
+func NewEventID() [16]byte {
+	id := uuid.NewSHA1(uuid.New(), nil)
+	id[8] = id[8]&0x0f | 0x10
+	return id
+}
 
 // RebuiltStampLead is the time by which the creation stamp of a rebuilt version precedes its time of placing. A version is rebuilt from
 // the old row of an update, if the order predates its trigger. Reports recognize such a version by this stamp.

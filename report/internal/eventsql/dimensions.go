@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/ordertable"
 	"github.com/xpd-platform/xpd/report/content"
 	"github.com/xpd-platform/xpd/report/internal/analysis"
 )
@@ -157,12 +158,14 @@ func keptAttributeSource(name string) valueSource {
 }
 
 // returningSource uses only the ID of the first exposure, and orders only from the time at which they became the unit's orders, because the
-// treatment can cause a sign-in that brings an earlier history. Events in analysis.HistoryGap may belong to the visit of the exposure.
+// treatment can cause a sign-in that brings an earlier history. For the same reason, an order that moves away after the exposure still counts.
+// Events in analysis.HistoryGap may belong to the visit of the exposure.
 func returningSource() valueSource {
 	return earlySource(func(q *Query, s Scope) string {
 		return `
 		SELECT DISTINCT unit_key, 'returning' AS value FROM (` + exposedEventsSQL(q, s, eventFilter{isBaseline: true}, "") + `
-			AND e.type NOT LIKE '(%' AND ` + effectiveTimeSQL + ` < a.exposed + ` + q.Arg(-analysis.HistoryGap, "interval") + `) earlier`
+			AND (e.type NOT LIKE '(%' OR e.type = '` + ordertable.MovedType + `' AND e.valid_until > a.exposed)
+			AND ` + effectiveTimeSQL + ` < a.exposed + ` + q.Arg(-analysis.HistoryGap, "interval") + `) earlier`
 	})
 }
 

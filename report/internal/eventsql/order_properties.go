@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/ordertable"
 	"github.com/xpd-platform/xpd/report/content"
 	"github.com/xpd-platform/xpd/report/internal/analysis"
 )
@@ -43,7 +44,7 @@ func (c eventFilter) filterOrdersSQL(q *Query, purchases string) string {
 	if matched+len(printed) == 0 && c.rule == nil {
 		return purchases
 	}
-	isOldVersion := `(superseded AND ` + isVersionSQL() + `) IS TRUE`
+	isOldVersion := `(superseded AND ` + isVersionSQL() + ` AND ` + ordertable.FromTableSQL + `) IS TRUE`
 	distance := q.microsecondsSQL(q.differenceSQL(`occurred_at`, `coalesce(placed_at, occurred_at)`))
 	columns, conditions := []string{`*`}, []string{`true`}
 	for i := range matched + len(printed) {

@@ -98,8 +98,11 @@ func isVersionSQL() string {
 	return fmt.Sprint(`dated AND amount >= 0 AND trust = `, int(experiment.SenderServer))
 }
 
-// isNotFromFileSQL is the equivalent of ordertable.NotFromFileSQL.
-const isNotFromFileSQL = `(substring(name, 15, 1) != '5' OR substring(name, 20, 1) = '0')`
+// These are the equivalents of ordertable.NotFromFileSQL, and of ordertable.FromTableSQL for the ID n.
+const (
+	isNotFromFileSQL = `(substring(name, 15, 1) != '5' OR substring(name, 20, 1) = '0')`
+	isFromTableSQL   = `substring(n, 15, 1) = '5' AND substring(n, 20, 1) = '1'`
+)
 
 // forceReadSQL returns an always-true condition that mentions columns. ClickHouse 18.16 does not read a column that
 // only lambdas refer to.
@@ -191,8 +194,9 @@ func (r *session) ordersSQL(purchases string, c eventsql.EventFilter) string {
 	}
 	for i := range listProperties(c) {
 		chosen = append(chosen, fmt.Sprintf(`bitAnd(arraySort(
-			(m, mute, tl, a, old, v, x, r, n) -> (mute, bitAnd(tl, %d) = 0, a < 0, old, NOT (old AND v), if(stray, 0, greatest(x - placed, placed - x)), r, n),
-			arrayMap((m, old, v) -> if(old AND v, %d, m), matchings, olds, versions), mutes, tellings, amounts, olds, versions, ts, rs, names)[1], %[1]d) != 0
+			(m, mute, tl, a, old, v, x, r, n) -> (mute, bitAnd(tl, %d) = 0, a < 0, old, NOT (old AND v AND `+isFromTableSQL+`), if(stray, 0, greatest(x - placed, placed - x)), r, n),
+			arrayMap((m, old, v, n) -> if(old AND v AND `+isFromTableSQL+`, %d, m), matchings, olds, versions, names),
+			mutes, tellings, amounts, olds, versions, ts, rs, names)[1], %[1]d) != 0
 			AND %[3]s`, 1<<i, missing<<i, forceReadSQL(`stray, placed`)))
 	}
 	return `

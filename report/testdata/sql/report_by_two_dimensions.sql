@@ -83,7 +83,8 @@ SELECT array_agg(unit_key) AS keys, array_agg(value) AS texts FROM (SELECT * FRO
               WHERE a.run_id = $1) s) a
           WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
         WHERE true
-          AND e.type NOT LIKE '(%' AND coalesce(e.valid_from, e.occurred_at) < a.exposed + $13::interval) earlier
+          AND (e.type NOT LIKE '(%' OR e.type = '(moved purchase)' AND e.valid_until > a.exposed)
+          AND coalesce(e.valid_from, e.occurred_at) < a.exposed + $13::interval) earlier
     ) source1_0 USING (unit_key)) g LIMIT 2000000) listed;
 
 -- $2 = device, $3 = device, $4 = device, $5 = device, $6 = device, $7 = device, $8 = device, $9 = 999.999ms, $10 = 1ms, $11 = 1µs
@@ -178,7 +179,8 @@ SELECT count(*) FILTER (WHERE value <> '') AS known, count(*) AS units FROM (SEL
             WHERE a.run_id = $1) s) a
         WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
       WHERE true
-        AND e.type NOT LIKE '(%' AND coalesce(e.valid_from, e.occurred_at) < a.exposed + $2::interval) earlier
+        AND (e.type NOT LIKE '(%' OR e.type = '(moved purchase)' AND e.valid_until > a.exposed)
+        AND coalesce(e.valid_from, e.occurred_at) < a.exposed + $2::interval) earlier
   ) source0_0 USING (unit_key)) unit;
 
 SELECT treatment, version, segment,
@@ -415,5 +417,6 @@ FROM (SELECT coalesce(source0_0.value) AS value FROM (SELECT a.unit_key FROM (
               WHERE a.run_id = $1) s) a
           WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
         WHERE true
-          AND e.type NOT LIKE '(%' AND coalesce(e.valid_from, e.occurred_at) < a.exposed + $2::interval) earlier) known
+          AND (e.type NOT LIKE '(%' OR e.type = '(moved purchase)' AND e.valid_until > a.exposed)
+          AND coalesce(e.valid_from, e.occurred_at) < a.exposed + $2::interval) earlier) known
   ) source0_0 USING (unit_key)) timing;

@@ -2,6 +2,8 @@ package drain
 
 import (
 	"context"
+	"encoding/json"
+	"slices"
 	"testing"
 	"time"
 
@@ -13,6 +15,8 @@ import (
 	"github.com/xpd-platform/xpd/experiment/pgstore"
 	"github.com/xpd-platform/xpd/internal/ordertable"
 	"github.com/xpd-platform/xpd/internal/testkit"
+	"github.com/xpd-platform/xpd/report"
+	"github.com/xpd-platform/xpd/report/content"
 )
 
 // In these cases, one order reaches xpd by several paths.
@@ -21,7 +25,7 @@ func TestOrders_fromSeveralPathsAtTheStop(t *testing.T) {
 	placed := time.Now().Add(-time.Hour).Truncate(time.Second).Add(123 * time.Millisecond)
 	purchase := func(buyer string, total int64, changedAt time.Time) experiment.Event {
 		return experiment.Event{
-			ID: ordertable.NewEventID(), Unit: user(buyer), Type: "purchase", Order: "1", OccurredAt: placed, ItemsTotal: &total, Currency: "EUR", ChangedAt: changedAt,
+			ID: newRowID(), Unit: user(buyer), Type: "purchase", Order: "1", OccurredAt: placed, ItemsTotal: &total, Currency: "EUR", ChangedAt: changedAt,
 		}
 	}
 	refund := func(buyer string) experiment.Event { return purchase(buyer, -300, time.Time{}) }
@@ -107,6 +111,11 @@ func TestOrders_fromSeveralPathsAtTheStop(t *testing.T) {
 				s.signIn("guest", "1")
 			}
 		}, func(*shop) {}, "map[1:[1 1000]]"},
+		"a refund is loaded again under the pseudonym of an erased buyer": {func(s *shop) {
+			s.loadFile(purchase("1", 1000, placed), refund("1"))
+			testkit.Must(s.server.Store.ForgetUnit(s.t.Context(), user("1")))(s.t)
+			s.loadFile(refund("pseudonym"))
+		}, func(*shop) {}, "map[1:[1 700]]"},
 		"a refund is loaded again after a sign-in": {func(s *shop) {
 			s.loadFile(purchase("guest", 1000, time.Time{}), refund("guest"))
 			s.signIn("guest", "1")
@@ -126,6 +135,55 @@ func TestOrders_fromSeveralPathsAtTheStop(t *testing.T) {
 		})
 	}
 }
+
+// Only a purchase event or an earlier file has the property device. The order then moves from buyer 1 to buyer 2.
+func TestOrders_keepPropertiesAndHistoryWhenTheyMove(t *testing.T) {
+	t.Parallel()
+	placed := time.Now().Add(-time.Hour).Truncate(time.Second)
+	purchase := func(buyer string, changedAt time.Time) experiment.Event {
+		return experiment.Event{
+			ID: newRowID(), Unit: user(buyer), Type: "purchase", Order: "1", OccurredAt: placed, ItemsTotal: new(int64(1000)), Currency: "EUR", ChangedAt: changedAt,
+		}
+	}
+	mobile := purchase("1", time.Time{})
+	testkit.NoError(t, json.Unmarshal([]byte(`{"device": "mobile"}`), &mobile.Properties))
+	moveByTrigger := func(s *shop) {
+		s.createTrigger()
+		s.change("INSERT INTO orders (created_at) VALUES ('" + placed.Format(time.RFC3339) + "')")
+		s.change("UPDATE orders SET user_id = 2")
+		s.drain()
+	}
+	for name, move := range map[string]func(*shop){
+		"an event and the trigger": func(s *shop) { s.record(uuid.New(), mobile); moveByTrigger(s) },
+		"a file and the trigger":   func(s *shop) { s.loadFile(mobile); moveByTrigger(s) },
+		"two files":                func(s *shop) { s.loadFile(mobile); s.loadFile(purchase("2", time.Time{})) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := startShop(t)
+			e := testkit.Must(s.server.Store.Experiment(t.Context(), "e"))(t)
+			testkit.NoError(t, json.Unmarshal([]byte(`[{"key": "m", "kind": "count", "event": "purchase", "filter": "device == 'mobile'"}]`), &e.Metrics))
+			testkit.Must(s.server.Store.ReviseExperiment(t.Context(), e.Definition, e.Version))(t)
+			move(s)
+			old := purchase("3", placed.AddDate(0, 0, -9))
+			old.Order, old.OccurredAt = "old", old.ChangedAt
+			s.loadFile(old)
+			old.Unit, old.ChangedAt = user("account"), time.Now()
+			s.loadFile(old)
+
+			r := testkit.Must(s.reporter.ReportWith(t.Context(), "e", report.Settings{By: content.ReturningDimension}))(t)
+			if results := r.Metrics[0].Results; results[0].Converted != 0 || results[1].Converted != 1 {
+				t.Errorf("the buyers 1 and 2 have %d and %d mobile orders, want 0 and 1", results[0].Converted, results[1].Converted)
+			}
+			if !slices.ContainsFunc(r.Segments, func(g content.Segment) bool { return g.Segment == "returning" && g.Treatments[2].Exposed == 1 }) {
+				t.Error("buyer 3 had an old order at the exposure, but is not a returning unit")
+			}
+		})
+	}
+}
+
+// newRowID returns an event ID like those of a file's rows.
+func newRowID() experiment.EventID { return experiment.EventID(uuid.NewSHA1(uuid.New(), nil)) }
 
 func (s *shop) signIn(visitor, account string) {
 	s.t.Helper()

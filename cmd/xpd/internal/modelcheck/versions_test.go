@@ -1,6 +1,7 @@
 package modelcheck
 
 import (
+	"maps"
 	"slices"
 	"time"
 
@@ -12,7 +13,7 @@ import (
 // sendByTrigger expresses every change. An insert dates from the placing, and every other write from its statement.
 func (s *sender) sendByTrigger(o shopmodel.Order) []shopmodel.Order {
 	s.writeRows(o, viaTrigger)
-	s.sendLateCopy(o)
+	o = s.sendLateCopy(o)
 	s.cancelForEarlierBuyers(o)
 	seen, previous := shopmodel.Order{ID: o.ID}, o.Versions[0]
 	for i, v := range o.Versions {
@@ -31,16 +32,28 @@ func (s *sender) sendByTrigger(o shopmodel.Order) []shopmodel.Order {
 	return s.sendRefunds(seen, o.Refunds)
 }
 
-// sendLateCopy sometimes sends the order's first total over HTTP too, days late and with the application's clock. The copy changes nothing.
-func (s *sender) sendLateCopy(o shopmodel.Order) {
+// sendLateCopy sometimes sends the order's first total over HTTP too, days late and with the application's clock. The copy changes nothing,
+// but a copy from an SDK can have a property that the table lacks. sendLateCopy returns the order with that property.
+func (s *sender) sendLateCopy(o shopmodel.Order) shopmodel.Order {
 	first := o.Versions[0]
 	isTooEarly := len(o.Versions) > 1 && o.Versions[1].At.Sub(first.PlacedAt) < 2*time.Second
 	if first.Status != shopmodel.Paid || isTooEarly || !s.oneIn(3) {
-		return
+		return o
 	}
 	purchase := purchaseOf(first)
 	purchase.At, purchase.Properties, purchase.User = purchase.At.Add(time.Millisecond), nil, s.chooseMergedID(first.Buyer, o)
-	s.send(message{Event: purchase, orderID: o.ID, sentAt: first.At, via: viaHTTP, round: min(roundOf(first.At)+s.IntN(3), lastRound)})
+	m := message{Event: purchase, orderID: o.ID, sentAt: first.At, via: viaHTTP, round: min(roundOf(first.At)+s.IntN(3), lastRound)}
+	hasDevice := slices.ContainsFunc(o.Versions, func(v shopmodel.Version) bool { return v.Properties["device"] != nil })
+	if !hasDevice && first.At.Equal(first.PlacedAt) && s.erasureOf(first.Buyer).Equal(endOfTime) {
+		m.At, m.sentAt, m.via, m.Properties = first.At, first.At.Add(time.Microsecond), viaQueue, map[string]any{"device": "mobile"}
+		o.Versions = slices.Clone(o.Versions)
+		for i, v := range o.Versions {
+			o.Versions[i].Properties = maps.Clone(m.Properties)
+			maps.Copy(o.Versions[i].Properties, v.Properties)
+		}
+	}
+	s.send(m)
+	return o
 }
 
 // cancelForEarlierBuyers sometimes follows a new buyer with the cancellation that an application without a trigger has to send. The

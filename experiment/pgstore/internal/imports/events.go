@@ -76,7 +76,7 @@ func (imp *Importer) LoadEvents(ctx context.Context, part experiment.ImportPart,
 func sortEvents(events []experiment.Event) ([]eventRow, tables.Units) {
 	rows := make([]eventRow, len(events))
 	for i := range events {
-		rows[i] = eventRow{events[i].ID, events[i].Unit.Key(), &events[i], i, 0}
+		rows[i] = eventRow{id: events[i].ID, unit: events[i].Unit.Key(), event: &events[i], row: i}
 	}
 	setArrivalDelays(rows)
 	slices.SortFunc(rows, func(a, b eventRow) int { return bytes.Compare(a.unit[:], b.unit[:]) })
@@ -97,6 +97,8 @@ type eventRow struct {
 	event *experiment.Event
 	row   int           // the position of the event in the batch
 	delay time.Duration // added to the arrival time, so that several totals of one purchase order keep their sequence
+
+	isAnonymous bool // the event refunds the order of an erased buyer, and unit is that order's key
 }
 
 // unitsOf returns the distinct units of rows, which must be sorted by unit.

@@ -99,18 +99,20 @@ func (b eventBatch) storePlainEvents(ctx context.Context, tx pgx.Tx, now time.Ti
 		if len(corrections.copies) > 0 {
 			b.rows = slices.SortedFunc(slices.Values(slices.Concat(b.rows, corrections.copies)), compareEventRows)
 		}
-		var notes []string
-		if b.rows, notes, err = skipMergedRows(ctx, tx, b.file.IDs, b.rows); err != nil {
-			return result, err
-		}
-		result.Remarks = append(result.Remarks, notes...)
 	}
 	if b.rows, err = anonymizeRefunds(ctx, tx, b.rows); err != nil {
 		return result, err
 	}
+	if b.file.IDs != experiment.IDsFromSender {
+		var notes []string
+		if b.rows, notes, err = skipRepeatedRows(ctx, tx, b.file.IDs, b.rows); err != nil {
+			return result, err
+		}
+		result.Remarks = append(result.Remarks, notes...)
+	}
 	inserted, err := loadEvents(ctx, tx, b.guess, b.part, b.rows, now)
 	if err == nil {
-		err = dateMovedOrders(ctx, tx, corrections.moved, now)
+		err = finishMovedOrders(ctx, tx, corrections.moved, now)
 	}
 	if err == nil {
 		err = replaceMovedRefunds(ctx, tx, b.rows)

@@ -79,6 +79,26 @@ WHERE id = ANY (ARRAY(
 		ORDER BY e.occurred_at FETCH FIRST ROW WITH TIES
 	) found))`
 
+	// inheritPropertiesSQL gives the totals of the orders $1 under the units $2 the properties that only the earlier buyers $3 have, if a
+	// total then has at most $4 properties.
+	inheritPropertiesSQL = `
+UPDATE event SET properties = found.properties
+FROM (
+	SELECT e.id, earlier.properties || coalesce(e.properties, '{}') AS properties, e.properties AS own
+	FROM unnest($1::text[], $2::uuid[], $3::uuid[]) batch (order_id, unit_key, earlier_key)
+	CROSS JOIN LATERAL (
+		SELECT jsonb_object_agg(p.key, p.value ORDER BY e.received_at) AS properties FROM event e, jsonb_each(e.properties) p
+		WHERE e.order_id = batch.order_id AND ` + fromFileSQL + ` AND e.unit_key = batch.earlier_key AND e.type = '` + movedType + `' AND ` + trustedTotalSQL + `
+	) earlier
+	CROSS JOIN LATERAL (
+		SELECT e.id, e.properties FROM event e
+		WHERE e.order_id = batch.order_id AND ` + fromFileSQL + ` AND e.unit_key = batch.unit_key AND e.type = 'purchase' AND ` + trustedTotalSQL + `
+		OFFSET 0
+	) e
+	WHERE earlier.properties IS NOT NULL
+) found
+WHERE event.id = found.id AND found.properties IS DISTINCT FROM found.own AND (SELECT count(*) FROM jsonb_object_keys(found.properties)) <= $4`
+
 	// stoppedBuyersSQL returns the order IDs in $1 whose unit in $2 is in a run that stopped after the time in $3.
 	stoppedBuyersSQL = `
 SELECT ARRAY(
@@ -234,14 +254,21 @@ func listOrderColumns(orders []*fileOrder) (ids []string, units [][16]byte, time
 	return ids, units, times
 }
 
-// dateMovedOrders finishes moveOrders, once the rows of the new buyers are stored.
-func dateMovedOrders(ctx context.Context, tx pgx.Tx, orders []*fileOrder, now time.Time) error {
+// finishMovedOrders finishes moveOrders, once the rows of the new buyers are stored.
+func finishMovedOrders(ctx context.Context, tx pgx.Tx, orders []*fileOrder, now time.Time) error {
 	if len(orders) == 0 {
 		return nil
 	}
 	ids, units, _ := listOrderColumns(orders)
-	if _, err := tx.Exec(ctx, dateMovedTotalsSQL, ids, units, now); err != nil {
-		return fmt.Errorf("cannot record when the orders moved to their corrected buyers: %w", err)
+	earlierUnits := make([][16]byte, len(orders))
+	for i, o := range orders {
+		earlierUnits[i] = o.others[0].unit
+	}
+	var b pgx.Batch
+	b.Queue(dateMovedTotalsSQL, ids, units, now)
+	b.Queue(inheritPropertiesSQL, ids, units, earlierUnits, experiment.MaxProperties)
+	if err := tx.SendBatch(ctx, &b).Close(); err != nil {
+		return fmt.Errorf("cannot finish moving orders to their corrected buyers: %w", err)
 	}
 	return nil
 }

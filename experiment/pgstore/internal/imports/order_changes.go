@@ -119,7 +119,7 @@ func anonymizeRefunds(ctx context.Context, tx pgx.Tx, rows []eventRow) ([]eventR
 	}
 	for i, key := range found {
 		if key != nil {
-			rows[i].unit, rows[i].event = *key, withAnonymousOrder(*rows[i].event)
+			rows[i].unit, rows[i].event, rows[i].isAnonymous = *key, withAnonymousOrder(*rows[i].event), true
 		}
 	}
 	return rows, nil

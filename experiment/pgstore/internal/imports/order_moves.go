@@ -26,13 +26,12 @@ const isPlainTotalSQL = `f.items_total >= 0 AND f.valid_from IS NULL`
 //nolint:gochecknoglobals // These statements are built once from the list of fields.
 var (
 	// keepCopiesSQL continues with a FROM clause for the events e, which have the additional column left_at. A copy's ID is a version 5
-	// UUID that depends only on the event and the time, so that repeating a move after a restore adds no second copy. The ID's variant
-	// digit preserves the result of ordertable.NotFromFileSQL.
+	// UUID that depends only on the event and the time, so that repeating a move after a restore adds no second copy.
 	keepCopiesSQL = `
 INSERT INTO event_intake (` + tables.EventColumnsSQL() + `, created_at, valid_from, valid_until)
 SELECT * FROM (
 	SELECT overlay(overlay(md5(id || ' ' || extract(epoch FROM left_at)) PLACING '5' FROM 13)
-			PLACING CASE WHEN ` + ordertable.NotFromFileSQL + ` THEN '0' ELSE '8' END FROM 17)::uuid AS id,
+			PLACING ` + ordertable.CopyVariantSQL + ` FROM 17)::uuid AS id,
 		unit_key, '` + movedType + `', occurred_at, received_at, sender, ` + tables.PlainColumnsSQL("") + `, created_at, valid_from, left_at
 	FROM leaving e WHERE type = 'purchase' AND (items_total >= 0 OR occurred_at < left_at)
 ) e` + tables.IfNewEventSQL
