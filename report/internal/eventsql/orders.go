@@ -95,7 +95,7 @@ func repeatsTimeSQL(q *Query) string {
 	together := q.Arg(SentTogetherWithin, "interval")
 	followsFirst, precedesFirst := `sequence_at > `+first+` OVER alike + `+together, `sequence_at < `+first+` OVER alike - `+together
 	return `valid_from IS NULL AND CASE WHEN items_total >= 0 THEN sequence_at > ` + firstAlike + ` AND ` + followsFirst + `
-			ELSE ` + ordertable.NotFromFileSQL + ` AND ` + firstAlike + ` IS NOT NULL AND (` + followsFirst + ` OR ` + precedesFirst + `) END`
+			ELSE (NOT is_unstamped OR ` + ordertable.NotFromFileSQL + `) AND ` + firstAlike + ` IS NOT NULL AND (` + followsFirst + ` OR ` + precedesFirst + `) END`
 }
 
 func alikeWindowSQL() string {

@@ -116,7 +116,7 @@ SELECT name FROM (
 	SELECT name, sent_at, occurred_at, is_total, times, sents, are_totals FROM (
 		SELECT exposed, minIf(sent, amount >= 0) AS first_sent, groupArray(name) AS names, groupArray(dated) AS dateds, groupArray(occurred) AS times,
 			groupArray(sent) AS sents, groupArray(amount >= 0) AS are_totals
-		FROM %[1]s AND named AND (amount >= 0 OR `+isNotFromFileSQL+`) AND NOT (dated AND NOT unstamped AND t > occurred AND sent = t)
+		FROM %[1]s AND named AND (amount >= 0 OR NOT unstamped OR `+isNotFromFileSQL+`) AND NOT (dated AND NOT unstamped AND t > occurred AND sent = t)
 		GROUP BY person, exposed, beyond, order_name, trust
 		HAVING count() > 1 AND max(sent) > %[2]s
 	)

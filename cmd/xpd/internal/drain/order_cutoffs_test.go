@@ -91,6 +91,11 @@ func TestOrders_fromSeveralPathsAtTheStop(t *testing.T) {
 			s.record(uuid.NewSHA1(uuid.Nil, nil), cancellation)
 			s.loadFile(purchase("2", 1000, movedAt))
 		}, func(*shop) {}, "map[2:[1 1000]]"},
+		"a refund with a derived ID follows its order": {func(s *shop) {
+			s.loadFile(purchase("1", 1000, placed))
+			s.record(uuid.NewSHA1(uuid.Nil, nil), refund("1"))
+			s.loadFile(purchase("2", 1000, placed.Add(time.Minute)))
+		}, func(*shop) {}, "map[2:[1 700]]"},
 		"a purchase and a refund under a merged ID follow their order": {func(s *shop) {
 			s.signIn("guest", "1")
 			s.record(uuid.New(), purchase("guest", 1000, time.Time{}))

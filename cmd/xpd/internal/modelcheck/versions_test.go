@@ -171,6 +171,7 @@ func (s *sender) sendRefunds(seen shopmodel.Order, refunds []shopmodel.Refund) [
 		if next := slices.IndexFunc(seen.Versions, func(v shopmodel.Version) bool { return v.At.After(r.At) && v.Buyer != buyer }); next >= 0 && !s.oneIn(4) {
 			m.via, m.round = viaQueue, roundOf(seen.Versions[next].At)+1
 		}
+		m.hasDerivedID = s.oneIn(2)
 		s.send(m)
 	}
 	seen.Refunds = refunds

@@ -19,6 +19,9 @@ const (
 	// fromFileSQL is true for an event from a file, and for a version of an order.
 	fromFileSQL = ordertable.IndexedSQL
 
+	// fromAPISQL is true for an event from the events API. An application can derive IDs of version 5 too, but a file's refund has no creation stamp.
+	fromAPISQL = `(NOT ` + fromFileSQL + ` OR e.items_total < 0 AND e.created_at IS NOT NULL)`
+
 	// serverTotalSQL excludes refunds, and the events of browsers, which any file overrules. Sender 1 is a server.
 	serverTotalSQL = `e.items_total >= 0 AND coalesce(e.sender, 1) = 1`
 

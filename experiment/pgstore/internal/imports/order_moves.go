@@ -45,7 +45,7 @@ WITH found AS MATERIALIZED (
 	CROSS JOIN LATERAL (
 		SELECT * FROM event e
 		WHERE e.unit_key = move.old_key AND e.order_id = move.old_order AND e.type <> '` + movedType + `'
-			AND (e.items_total >= 0 OR NOT ` + fromFileSQL + ` OR move.new_key = move.old_key)
+			AND (e.items_total >= 0 OR ` + fromAPISQL + ` OR move.new_key = move.old_key)
 		OFFSET 0
 	) e
 ), leaving AS (

@@ -39,9 +39,9 @@ WITH tenure AS (
 	FROM member m
 	CROSS JOIN LATERAL (
 		SELECT * FROM event e
-		WHERE e.unit_key = m.unit_key AND e.order_id = m.order_id AND (m.unit_key = m.buyer OR NOT ` + fromFileSQL + `)
+		WHERE e.unit_key = m.unit_key AND e.order_id = m.order_id AND (m.unit_key = m.buyer OR ` + fromAPISQL + `)
 			AND (e.valid_until IS NOT NULL OR e.type <> '` + movedType + `'
-				AND (NOT ` + fromFileSQL + ` OR e.items_total >= 0 AND (e.valid_from IS NOT NULL OR $5)))
+				AND (` + fromAPISQL + ` OR e.items_total >= 0 AND (e.valid_from IS NOT NULL OR $5)))
 		OFFSET 0
 	) e
 ), placement AS (

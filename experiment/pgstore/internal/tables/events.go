@@ -181,10 +181,19 @@ func NewEvents(batches []EventBatch) Events {
 		if at := slices.MinFunc([]time.Time{e.CreatedAt, e.OccurredAt}, compareStamps); at.After(c.latest[key]) {
 			c.latest[key] = at
 		}
+		if e.CreatedAt.IsZero() && looksLikeImportedRefund(&e.Event) {
+			e.CreatedAt = e.at
+		}
 		c.Append(&e.Event, key, e.at)
 	}
 	c.distinctUnits = NewUnits(units)
 	return c
+}
+
+// looksLikeImportedRefund reports whether a server's refund has a UUID of version 5, as a file's refund does. Only a creation stamp then
+// shows that the refund may follow its order to another buyer.
+func looksLikeImportedRefund(e *experiment.Event) bool {
+	return e.ID[6]>>4 == 5 && e.Order != "" && e.ItemsTotal != nil && *e.ItemsTotal < 0 && SenderOf(e) == experiment.SenderServer
 }
 
 // Append adds an event of the unit with the given key to the columns of Args. It neither sorts the events nor adds the unit.
