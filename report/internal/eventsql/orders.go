@@ -107,12 +107,12 @@ func alikeWindowSQL() string {
 //   - A more trusted sender has reported a total (distrusted). A browser client thus cannot correct, cancel, refund or backdate an order that
 //     the application's server reported.
 //   - The event is a total that was sent before the order's last version (superseded). An unsequenced total other than a
-//     cancellation is also superseded if a version took effect after the total's timestamp.
+//     cancellation is also superseded if a version took effect, or was read, after the total's timestamp.
 //
 // The column came_first marks the total that determines when the order was placed. That is the last version, or else the first total
 // sent (sent_first) even if it is distrusted, because browsers report many orders that the server only corrects or cancels.
 func overruledSQL(q *Query, purchases string) string {
-	lastChange := `max(valid_from) FILTER (WHERE ` + isVersionSQL() + `) OVER whole`
+	lastChange := `max(greatest(valid_from, sequence_at)) FILTER (WHERE ` + isVersionSQL() + `) OVER whole`
 	isOutdated := `items_total > 0 AND occurred_at + ` + q.Arg(RepeatedWithin, "interval") + ` < ` + lastChange + ` AND ` + isUnsequencedSQL
 	return `
 		SELECT *, distrusted OR superseded AS overruled

@@ -161,7 +161,7 @@ func (r *session) ordersSQL(purchases string, c eventsql.EventFilter) string {
 	SELECT person, cell, part, exposed, ` + isLate + ` AS changed_late, beyond, named, groupArray(occurred) AS ts, groupArray(sent) AS rs, groupArray(name) AS names,
 		groupArray(amount) AS amounts, groupArray(off) AS offs, groupArray(code) AS codes, groupArray(val) AS vals, groupArray(unsigned) AS unsigneds,
 		groupArray(tells) AS tellings, groupArray(matches) AS matchings, groupArray(trust) AS trusts, groupArray(` + isVersion + `) AS versions,
-		groupArray(` + isUnsequenced + `) AS unsequenceds, countIf(` + isVersion + `) AS version_count, maxIf(t, ` + isVersion + `) AS last_change,
+		groupArray(` + isUnsequenced + `) AS unsequenceds, countIf(` + isVersion + `) AS version_count, maxIf(greatest(t, sent), ` + isVersion + `) AS last_change,
 		countIf(amount >= 0) AS totals, minIf(trust, amount >= 0) AS best, minIf(sent, amount >= 0) AS first_sent,
 		greatest(first_sent, maxIf(sent, ` + isVersion + `)) AS placing_sent
 	FROM ` + purchases + `

@@ -60,6 +60,16 @@ func TestOrders_fromSeveralPathsAtTheStop(t *testing.T) {
 			s.loadFile(purchase("1", 1000, time.Time{}))
 			s.loadFile(purchase("2", 1000, time.Time{}))
 		}, func(*shop) {}, "map[2:[1 600]]"},
+		"a purchase arrives after a file's first version, which has changed": {func(s *shop) {
+			s.loadFile(purchase("1", 600, placed.Add(time.Minute)))
+			sendOrder(s)
+		}, func(*shop) {}, "map[1:[1 600]]"},
+		"a purchase arrives after a feed's first version, which has changed": {func(s *shop) {
+			s.createFeed()
+			s.change("INSERT INTO orders (total, created_at) VALUES (6, '" + placed.Format(time.RFC3339Nano) + "')")
+			s.runFeed(client.FeedRange{})
+			sendOrder(s)
+		}, func(*shop) {}, "map[1:[1 600]]"},
 		"a feed's source lags": {func(s *shop) {
 			s.createFeed()
 			s.change("INSERT INTO orders (created_at, updated_at) VALUES (now() - interval '1 hour', now() - interval '1 hour')")
