@@ -3,7 +3,6 @@ package csvimport
 import (
 	"cmp"
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"slices"
@@ -15,6 +14,7 @@ import (
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/internal/ordertable"
+	"github.com/xpd-platform/xpd/internal/rowid"
 	"github.com/xpd-platform/xpd/internal/words"
 	"github.com/xpd-platform/xpd/tabular"
 	"github.com/xpd-platform/xpd/tabular/cells"
@@ -344,38 +344,20 @@ func (p *eventParser) describe(e client.ImportedEvent) string {
 	return text + describeProperties(e)
 }
 
-// eventNamespace keeps the IDs of imported events distinct from other version 5 UUIDs. If it changed, every event
-// would be imported a second time.
-const eventNamespace = "6f0e0d5a-9d0b-4c39-8c7e-0f6f3a7b1c55"
-
-// eventID returns an ID that is the same every time the line is read. See the package comment. Fields are
-// length-prefixed, so that different field lists never encode alike. Properties other than the item are not part of the
-// ID, because a later file may add properties to the same event. isRefund is true if the line has one of Events.RefundTypes.
+// eventID returns an ID that is the same every time the line is read. See the package comment. isRefund is true if the line has one of
+// Events.RefundTypes.
 func (p *eventParser) eventID(sourceID string, e client.ImportedEvent, isRefund bool) string {
 	if id, err := uuid.Parse(sourceID); err == nil && len(sourceID) == 36 && p.oneEventPerLine() && e.ChangedAt.IsZero() {
 		return id.String() // the service may already have the event under this ID
 	}
-	fields := []string{p.e.UnitType, e.Unit, e.Type, sourceID}
-	if sourceID == "" {
-		fields = append(fields, timeText(e.OccurredAt), floatText(e.Value), intText(e.ItemsTotal), intText(e.Discounts), e.Currency)
-		if e.OrderID != "" {
-			fields = append(fields, e.OrderID)
-		}
-	} else if isRefund { // A refund often has the ID of its purchase, and both have the same event type now.
-		fields = append(fields, "refund")
-	}
-	if !e.ChangedAt.IsZero() { // The versions of an order often share their ID in the source system.
-		fields = append(fields, "changed_at", timeText(e.ChangedAt))
+	row := rowid.Row{
+		UnitType: p.e.UnitType, Unit: e.Unit, Type: e.Type, ChangedAt: e.ChangedAt, SourceID: sourceID, IsRefund: isRefund,
+		OccurredAt: e.OccurredAt, Value: e.Value, ItemsTotal: e.ItemsTotal, Discounts: e.Discounts, Currency: e.Currency, Order: e.OrderID,
 	}
 	if item, ok := e.Properties[client.ItemProperty].Any().(string); ok && p.e.ItemColumn != "" {
-		fields = append(fields, client.ItemProperty, item)
+		row.Item = &item
 	}
-	var name []byte
-	for _, f := range fields {
-		name = binary.AppendUvarint(name, uint64(len(f)))
-		name = append(name, f...)
-	}
-	return uuid.NewSHA1(uuid.MustParse(eventNamespace), name).String()
+	return row.ID().String()
 }
 
 // oneEventPerLine reports whether a line yields at most one event, so that the line's ID can serve as the event's ID.
