@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/experiment"
 )
 
 // maxRecentOrders bounds the memory of repeatedOrders. The rows of one order are usually close together.
@@ -26,7 +27,7 @@ type repeatedOrders struct {
 // addEvent counts e if it repeats an earlier order under another event ID. It ignores events that lack an order ID or a total,
 // and negative totals.
 func (r *repeatedOrders) addEvent(e client.ImportedEvent) {
-	if e.OrderID == "" || e.ItemsTotal == nil || *e.ItemsTotal < 0 {
+	if order, _ := experiment.AdmitOrder(e.OrderID); order == "" || e.ItemsTotal == nil || *e.ItemsTotal < 0 {
 		return
 	}
 	if r.latest == nil || len(r.latest) >= maxRecentOrders {

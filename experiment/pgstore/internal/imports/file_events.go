@@ -59,6 +59,10 @@ func (b eventBatch) store(ctx context.Context, tx pgx.Tx, now time.Time) (result
 			return result, err
 		}
 	}
+	notes, err := b.nameRepeatedOrders(ctx, tx)
+	if err != nil {
+		return result, err
+	}
 	if versions, others := b.file.splitVersions(b.events); len(versions) > 0 {
 		if result, err = storeFileVersions(ctx, tx, b.file, versions, others, now); err != nil {
 			return result, err
@@ -78,7 +82,7 @@ func (b eventBatch) store(ctx context.Context, tx pgx.Tx, now time.Time) (result
 		result.Inserted, result.Corrected, result.Moved = result.Inserted+rest.Inserted, result.Corrected+rest.Corrected, result.Moved+rest.Moved
 		result.Remarks = append(result.Remarks, rest.Remarks...)
 	}
-	result.Inserted = min(result.Inserted, total)
+	result.Inserted, result.Remarks = min(result.Inserted, total), append(result.Remarks, notes...)
 	result.Present = total - result.Inserted
 	if archiveWarning != "" && (b.file.Reload || result.Inserted > 0) {
 		result.Remarks = append(result.Remarks, archiveWarning)
@@ -103,13 +107,11 @@ func (b eventBatch) storePlainEvents(ctx context.Context, tx pgx.Tx, now time.Ti
 	if b.rows, err = anonymizeRefunds(ctx, tx, b.rows); err != nil {
 		return result, err
 	}
-	if b.file.IDs != experiment.IDsFromSender {
-		var notes []string
-		if b.rows, notes, err = skipRepeatedRows(ctx, tx, b.file.IDs, b.rows); err != nil {
-			return result, err
-		}
-		result.Remarks = append(result.Remarks, notes...)
+	var repeated []string
+	if b.rows, repeated, err = b.skipRepeatedRows(ctx, tx); err != nil {
+		return result, err
 	}
+	result.Remarks = append(result.Remarks, repeated...)
 	inserted, err := loadEvents(ctx, tx, b.guess, b.part, b.rows, now)
 	if err == nil {
 		err = finishMovedOrders(ctx, tx, corrections.moved, now)
@@ -121,7 +123,7 @@ func (b eventBatch) storePlainEvents(ctx context.Context, tx pgx.Tx, now time.Ti
 		return result, err
 	}
 	if result.Inserted = int(inserted); result.Inserted < len(b.rows) && b.file.IDs != experiment.IDsFromSender {
-		notes, err := b.compareSkippedRows(ctx, tx, corrections.copies)
+		notes, err := b.compareSkippedRows(ctx, tx, corrections.copies, now)
 		if err != nil {
 			return result, fmt.Errorf("cannot compare skipped rows with the stored events: %w", err)
 		}
@@ -131,12 +133,15 @@ func (b eventBatch) storePlainEvents(ctx context.Context, tx pgx.Tx, now time.Ti
 }
 
 // compareSkippedRows adds the new properties of rows whose IDs were stored already, and returns notes on the differences.
-func (b eventBatch) compareSkippedRows(ctx context.Context, tx pgx.Tx, copies []eventRow) (notes []string, err error) {
+func (b eventBatch) compareSkippedRows(ctx context.Context, tx pgx.Tx, copies []eventRow, now time.Time) (notes []string, err error) {
 	var others map[[16]byte]bool
 	if b.file.IDs == experiment.IDsFromColumn { // An ID that is derived from a row's content cannot belong to a different event.
-		if others, notes, err = findReusedIDs(ctx, tx, b.rows); err != nil {
-			return nil, err
-		}
+		others, notes, err = findReusedIDs(ctx, tx, b.rows)
+	} else {
+		notes, err = warnOfTimelessRows(ctx, tx, b.rows, now)
+	}
+	if err != nil {
+		return nil, err
 	}
 	isCopied := map[tables.OrderKey]bool{} // The row is a later correction, and says nothing about the stored total with its ID.
 	for _, r := range copies {

@@ -13,106 +13,146 @@ import (
 	"github.com/xpd-platform/xpd/internal/words"
 )
 
-// Many applications give a visitor's rows to the account at the sign-in, and an erased user's rows to a pseudonym. The next export then
-// repeats these rows under another unit, and so with other event IDs.
+// nameOrdersSQL gives the order IDs $2 to the purchases $1.
+const nameOrdersSQL = `
+UPDATE event SET order_id = batch.order_id FROM unnest($1::uuid[], $2::text[]) batch (id, order_id)
+WHERE event.id = ANY ($1) AND event.id = batch.id AND event.order_id IS NULL`
 
-// coarsestStep divides every date in any time zone, and every full hour. Separate events often share such a timestamp.
-const coarsestStep = 15 * time.Minute
+// repetition is a new row that has a twin.
+type repetition struct {
+	eventRow
 
-// findTwinsSQL pairs the zero-based index of each new row with the equal events that files have stored under other IDs of the row's
-// identity. The refund of an anonymous order is compared with the order's other refunds instead.
-const findTwinsSQL = `
-SELECT i - 1, e.id
-FROM unnest($1::uuid[], $2::uuid[], $3::text[], $4::timestamptz[], $5::text[], $6::float8[], $7::bigint[], $8::bigint[], $9::text[], $10::text[], $11::boolean[])
-	WITH ORDINALITY batch (id, unit_key, type, occurred_at, order_id, value, items_total, discounts, currency, item, is_anonymous, i)
-CROSS JOIN LATERAL (
-	SELECT other.unit_key FROM alias own JOIN alias other USING (person) WHERE own.unit_key = batch.unit_key AND other.unit_key <> batch.unit_key
-	UNION ALL
-	SELECT batch.unit_key WHERE batch.is_anonymous
-) other
-CROSS JOIN LATERAL (SELECT * FROM event e WHERE e.unit_key = other.unit_key AND e.occurred_at = batch.occurred_at OFFSET 0) e
-WHERE ` + fromFileSQL + ` AND NOT EXISTS (SELECT FROM event WHERE id = batch.id OFFSET 0)
-	AND (e.type, coalesce(e.order_id, ''), e.value, e.items_total, coalesce(e.discounts, 0), coalesce(e.currency::text, ''))
-		IS NOT DISTINCT FROM (batch.type, batch.order_id, batch.value, batch.items_total, batch.discounts, batch.currency)
-	AND (batch.item = '' OR e.properties ->> 'item' = batch.item)
-ORDER BY i, e.id`
-
-// skipRepeatedRows removes the rows that an earlier load has stored under another ID of their user, and returns notes on these rows.
-// A row with its own ID or with only a date may be a separate event. Unless such a row refunds an order, the row stays and gets a warning.
-func skipRepeatedRows(ctx context.Context, tx pgx.Tx, origin experiment.IDOrigin, rows []eventRow) (rest []eventRow, notes []string, err error) {
-	twins, err := findTwins(ctx, tx, rows)
-	if err != nil {
-		return nil, nil, fmt.Errorf("compare rows with the events under other IDs of their users: %w", err)
-	} else if len(twins) == 0 {
-		return rows, nil, nil
-	}
-	var skipped, kept []eventRow
-	isSkipped := map[experiment.EventID]bool{}
-	for _, r := range twins {
-		if at := r.event.OccurredAt; isOrderRefund(r.event) || origin == experiment.IDsFromContent && !at.Truncate(coarsestStep).Equal(at) {
-			skipped, isSkipped[r.id] = append(skipped, r), true
-		} else {
-			kept = append(kept, r)
-		}
-	}
-	notes = slices.Concat(
-		describeTwins("skipped", skipped, ""),
-		describeTwins("stored", kept, "; if the source has given a visitor's rows to the account, these events count twice: void them, and export the original user ID"),
-	)
-	return slices.DeleteFunc(slices.Clone(rows), func(r eventRow) bool { return isSkipped[r.id] }), notes, nil
+	twin    twin
+	kinship kinship
 }
 
-func describeTwins(verb string, rows []eventRow, advice string) []string {
-	if len(rows) == 0 {
-		return nil
+// findRepetitions pairs the batch's new rows that isSelected accepts with their twins. Each twin stands for one row, and for none if the
+// batch also has the twin's own row.
+func (b eventBatch) findRepetitions(ctx context.Context, tx pgx.Tx, isSelected func(*experiment.Event) bool) ([]repetition, error) {
+	rows := slices.DeleteFunc(slices.Clone(b.rows), func(r eventRow) bool { return !isSelected(r.event) })
+	if len(rows) == 0 || b.file.IDs == experiment.IDsFromSender {
+		return nil, nil
 	}
-	first := slices.MinFunc(rows, func(a, b eventRow) int { return a.row - b.row })
-	return []string{fmt.Sprintf("%s %s that xpd already has under another ID of the same user (first: event %s, %s at %s)%s",
-		verb, words.CountNoun(len(rows), "event"), first.id, first.event.Type, first.event.OccurredAt.UTC().Format(time.RFC3339), advice)}
-}
-
-// findTwins returns the rows that repeat a stored event. Each event stands for one row, and for none if the batch also has the event's
-// own row. The totals of orders are omitted, because their order IDs identify them.
-func findTwins(ctx context.Context, tx pgx.Tx, all []eventRow) ([]eventRow, error) {
-	isMerged, err := findStoredKeys(ctx, tx, `SELECT unit_key FROM alias WHERE unit_key = ANY ($1::uuid[])`, unitsOf(all).Keys)
+	twins, err := readTwins(ctx, tx, rows, b.rows)
+	if err != nil || len(twins) == 0 {
+		return nil, err
+	}
+	rows = slices.DeleteFunc(rows, func(r eventRow) bool { return twins[newLikeness(momentOf(r), r.event)] == nil })
+	isTaken, err := findStoredKeys(ctx, tx, `SELECT id FROM event WHERE id = ANY ($1::uuid[])`, idsOfEvents(rows))
 	if err != nil {
 		return nil, err
 	}
-	var rows []eventRow
-	for _, r := range all {
-		if (isMerged[r.unit] || r.isAnonymous) && !tables.IsOrderTotal(r.event) {
-			rows = append(rows, r)
+	var found []repetition
+	for _, r := range rows {
+		if isTaken[r.id] {
+			continue
+		}
+		if best := b.chooseTwin(r, twins[newLikeness(momentOf(r), r.event)], isTaken); best.kinship != separateEvents {
+			found, isTaken[best.twin.id] = append(found, best), true
 		}
 	}
+	return found, nil
+}
+
+// chooseTwin prefers a twin that has the row's order ID, and then the closest kinship.
+func (b eventBatch) chooseTwin(r eventRow, twins []twin, isTaken map[[16]byte]bool) (best repetition) {
+	for _, t := range twins {
+		hasOrder := t.order != "" && t.order == r.event.Order
+		if hasOrder && tables.IsOrderTotal(r.event) {
+			return repetition{} // The order ID identifies a total.
+		}
+		if k := t.compareWith(r, b.file.IDs); (k > best.kinship || k == best.kinship && hasOrder) && !isTaken[t.id] {
+			best = repetition{r, t, k}
+		}
+	}
+	return best
+}
+
+// nameRepeatedOrders gives the order IDs of the batch's totals to their twins, so that each order counts once. It returns notes on the twins.
+func (b eventBatch) nameRepeatedOrders(ctx context.Context, tx pgx.Tx) (notes []string, err error) {
+	found, err := b.findRepetitions(ctx, tx, tables.IsOrderTotal)
+	if err == nil {
+		notes, err = nameOrders(ctx, tx, found)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("compare orders with the stored purchases: %w", err)
+	}
+	return append(notes, warnOfTwins(found)...), nil
+}
+
+// skipRepeatedRows returns the rows of the batch without those that xpd has under another event ID, and notes on the twins. The twin of a
+// skipped row gets the row's order ID and new properties.
+func (b eventBatch) skipRepeatedRows(ctx context.Context, tx pgx.Tx) (rest []eventRow, notes []string, err error) {
+	found, err := b.findRepetitions(ctx, tx, func(e *experiment.Event) bool { return !tables.IsOrderTotal(e) })
+	if err == nil {
+		notes, err = nameOrders(ctx, tx, found)
+	}
+	if err != nil {
+		return nil, nil, fmt.Errorf("compare rows with the stored events: %w", err)
+	} else if len(found) == 0 {
+		return b.rows, nil, nil
+	}
+	var asTwins []eventRow
+	isSkipped := map[experiment.EventID]bool{}
+	for _, r := range found {
+		if isSkipped[r.id] = r.kinship == sameEvent; isSkipped[r.id] && (r.twin.order == "" || isOrderRefund(r.event)) {
+			asTwins = append(asTwins, eventRow{id: r.twin.id, unit: r.twin.unit, event: r.event})
+		}
+	}
+	added, err := addProperties(ctx, tx, asTwins)
+	rest = slices.DeleteFunc(slices.Clone(b.rows), func(r eventRow) bool { return isSkipped[r.id] })
+	return rest, slices.Concat(describeTwins("skipped", found, sameEvent, ""), warnOfTwins(found), notes, added), err
+}
+
+// nameOrders gives each row's order ID to a twin that is the same event and lacks the ID, and returns a note on these twins.
+func nameOrders(ctx context.Context, tx pgx.Tx, found []repetition) (notes []string, err error) {
+	var ids [][16]byte
+	var orders []string
+	for _, r := range found {
+		if r.kinship == sameEvent && r.twin.order == "" && r.event.Order != "" {
+			ids, orders = append(ids, r.twin.id), append(orders, r.event.Order)
+		}
+	}
+	if len(ids) == 0 {
+		return nil, nil
+	}
+	_, err = tx.Exec(ctx, nameOrdersSQL, ids, orders)
+	return []string{"added order IDs to " + words.CountNoun(len(ids), "stored purchase")}, err
+}
+
+func warnOfTwins(found []repetition) []string {
+	return describeTwins("stored", found, possiblySameEvent, "; unless the rows are separate events, these events count twice: void them, "+
+		"and load a source with the same columns and the original user IDs every time")
+}
+
+func describeTwins(verb string, found []repetition, k kinship, advice string) []string {
+	found = slices.DeleteFunc(slices.Clone(found), func(r repetition) bool { return r.kinship != k })
+	if len(found) == 0 {
+		return nil
+	}
+	first := slices.MinFunc(found, func(a, b repetition) int { return a.row - b.row })
+	return []string{fmt.Sprintf("%s %s that xpd already has under another event ID or user ID (first: event %s, %s at %s)%s",
+		verb, words.CountNoun(len(found), "event"), first.id, first.event.Type, first.event.OccurredAt.UTC().Format(time.RFC3339), advice)}
+}
+
+// warnOfTimelessRows returns a warning if an earlier batch has stored rows that have neither a time nor an event ID. Such a row cannot be
+// distinguished from a new event of the same kind, so an import skips the row.
+func warnOfTimelessRows(ctx context.Context, tx pgx.Tx, rows []eventRow, now time.Time) ([]string, error) {
+	rows = slices.DeleteFunc(slices.Clone(rows), func(r eventRow) bool {
+		timeless := *r.event
+		timeless.OccurredAt = time.Time{}
+		return timeless.Order != "" || !hasContentID(&timeless, itemOf(r.event))
+	})
 	if len(rows) == 0 {
 		return nil, nil
 	}
-	isTaken := make(map[[16]byte]bool, len(rows))
-	var ids, units [][16]byte
-	var types, orders, currencies, items []string
-	var times []time.Time
-	var values []*float64
-	var totals []*int64
-	var discounts []int64
-	var areAnonymous []bool
-	for _, r := range rows {
-		e := r.event
-		item, _ := e.Properties["item"].Any().(string)
-		ids, units, types, times = append(ids, r.id), append(units, r.unit), append(types, e.Type), append(times, e.OccurredAt)
-		orders, values, totals = append(orders, e.Order), append(values, e.Value), append(totals, e.ItemsTotal)
-		discounts, currencies, items = append(discounts, valueOrZero(e.Discounts)), append(currencies, e.Currency), append(items, item)
-		areAnonymous, isTaken[r.id] = append(areAnonymous, r.isAnonymous), true
+	var count int
+	var first *time.Time
+	err := tx.QueryRow(ctx, `SELECT count(*), min(occurred_at) FROM event WHERE id = ANY ($1::uuid[]) AND received_at < $2`, idsOfEvents(rows), now).Scan(&count, &first)
+	if err != nil || count == 0 {
+		return nil, err
 	}
-	var twins []eventRow
-	var i int
-	var twin [16]byte
-	last := -1
-	found, _ := tx.Query(ctx, findTwinsSQL, ids, units, types, times, orders, values, totals, discounts, currencies, items, areAnonymous) //nolint:rowserrcheck // ForEachRow returns the errors.
-	_, err = pgx.ForEachRow(found, []any{&i, &twin}, func() error {
-		if i != last && !isTaken[twin] {
-			twins, isTaken[twin], last = append(twins, rows[i]), true, i
-		}
-		return nil
-	})
-	return twins, err
+	return []string{fmt.Sprintf("skipped %s without a time, because the same users have had equal events since %s; if the rows are new events, "+
+		"reports lack them: give the rows a time, for example with --occurred-at, and load them again",
+		words.CountNoun(count, "event"), first.UTC().Format(time.RFC3339))}, nil
 }
