@@ -68,13 +68,13 @@ func (s *Snapshot) parsePreview(text string, now time.Time) (f Forced, reason st
 	return Forced{Experiment: e.ID, Treatment: parts[1]}, ""
 }
 
-// Spoiled returns the IDs of the runs in which the unit has a stored assignment (in known) while the request q forces a
+// Spoiled returns the IDs of the live runs in which the unit has a stored assignment (in known) while the request q forces a
 // treatment. The unit's behavior in such a run cannot be attributed to either treatment.
 func (s *Snapshot) Spoiled(q Question, known Known) []int32 {
 	var runs []int32
 	for _, e := range s.entries {
 		forced := func(f Forced) bool { return f.Experiment == e.ID }
-		assigned := func(a Assignment) bool { return e.Run != nil && a.RunID == e.Run.ID }
+		assigned := func(a Assignment) bool { return e.State.Live() && e.Run != nil && a.RunID == e.Run.ID }
 		if slices.ContainsFunc(q.Forced, forced) && slices.ContainsFunc(known.Assignments, assigned) {
 			runs = append(runs, e.Run.ID)
 		}

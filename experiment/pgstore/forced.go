@@ -23,16 +23,16 @@ const forcedTreatmentSQL = `SELECT coalesce(max(treatment), '') FROM forced WHER
 // insertTesterUnitSQL stores the unit's type and ID, so that testers can be listed.
 const insertTesterUnitSQL = `INSERT INTO unit (key, type, id) VALUES ($1, $2, $3) ON CONFLICT DO NOTHING`
 
-// excludeForcedSQL excludes a new tester from the reports of the runs in which the tester or a merged ID already has an
-// assignment, because the unit may have seen two treatments.
+// excludeForcedSQL excludes a new tester from the reports of the live run if the tester or a merged ID already has an
+// assignment, because the unit may see two treatments. A run that has ended keeps the unit.
 const excludeForcedSQL = `
 INSERT INTO assignment_conflict (run_id, unit_key)
 SELECT run_id, unit_key FROM assignment
-WHERE unit_key IN (` + idsOfSQL + `) AND run_id IN (SELECT id FROM run WHERE experiment_id = $2)
+WHERE unit_key IN (` + idsOfSQL + `) AND run_id = (SELECT run_id FROM experiment WHERE id = $2 AND state IN ('running', 'paused'))
 ON CONFLICT DO NOTHING`
 
-// ForceTreatment makes u a tester with the given treatment, in any state of the experiment. The experiment's reports
-// then ignore the unit, including its earlier activity as a regular unit. An empty treatment removes the tester, but the
+// ForceTreatment makes u a tester with the given treatment, in any state of the experiment. The reports of a live
+// run then ignore the unit, including its earlier activity as a regular unit. An empty treatment removes the tester, but the
 // runs that already exclude the unit continue to do so. It returns experiment.ErrNotFound or an *experiment.InvalidError.
 func (s *Store) ForceTreatment(ctx context.Context, key string, u experiment.Unit, treatment string) error {
 	unit, at := [16]byte(u.Key()), s.timestamp()
