@@ -16,6 +16,7 @@ func TestResultTable(t *testing.T) { //nolint:tparallel // the subtests share a 
 	s := newShop(t)
 	for name, test := range map[string]func(*testing.T, shop){ //nolint:paralleltest // see above
 		"groups": checkGroupsShareAnAxis, "baseline": checkOtherBaseline, "chance": checkHighChanceIsExplained, "tabs": checkExperimentTabs, "actions": checkOnePrimaryAction,
+		"tolerated loss": checkSignificantLossIsNotUnconfirmed,
 	} {
 		t.Run(name, func(t *testing.T) { test(t, s) })
 	}
@@ -85,6 +86,18 @@ func checkHighChanceIsExplained(t *testing.T, s shop) {
 			t.Errorf("%s: want an explanation: %t, in: %s", key, tt.explained, text)
 		}
 	}
+}
+
+func checkSignificantLossIsNotUnconfirmed(t *testing.T, s shop) {
+	t.Helper()
+	guardrail := newBuyersMetric()
+	guardrail.Guardrail, guardrail.Margin = true, 0.9
+	s.startInOwnLayer(t, "tolerated", guardrail)
+	s.exposeUsers(t, "tolerated", "old", daysAgo(3), 1000, 500)
+	s.exposeUsers(t, "tolerated", "new", daysAgo(3), 1000, 350)
+	text := s.readPageText("/console/experiments/tolerated?part=1")
+	checkContains(t, text, "within margin")
+	checkOmits(t, text, "% unconfirmed")
 }
 
 func checkExperimentTabs(t *testing.T, s shop) {

@@ -268,7 +268,8 @@ func Rows(r content.Report, m content.Metric, scale content.Scale, unit string) 
 			finding := r.Find(m, *c)
 			row.setVerdict(finding)
 			row.discountVerdict(r)
-			row.Unconfirmed = looksDecisive(c.Likely) && slices.Contains([]content.Finding{content.Unclear, content.Unlikely, content.Holds}, finding)
+			row.Unconfirmed = looksDecisive(c.Likely) && m.Direction(*c, r.Alpha) == 0 &&
+				slices.Contains([]content.Finding{content.Unclear, content.Unlikely, content.Holds}, finding)
 			if s := c.Stratified; s != nil && s.Periods > 0 {
 				row.ControlValue = display.Typeset(scale.Value(s.Control))
 			}
