@@ -9,6 +9,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -234,7 +235,11 @@ func (f format2) readReports(ctx context.Context) map[string]any {
 	for _, path := range []string{
 		"kinds/report", "kinds/report?baseline=green", "planned/report", "strata/report", "stopped/report", "live/report", "live/report?by=device",
 	} {
-		reports[path] = f.send(ctx, "GET /v1/experiments/"+path)
+		report := f.send(ctx, "GET /v1/experiments/"+path)
+		if warnings, ok := report["warnings"].([]any); ok { // The load's purchases name another unit type, of which no release warned.
+			report["warnings"] = slices.DeleteFunc(warnings, func(w any) bool { return strings.Contains(fmt.Sprint(w), "name a unit of the type user") })
+		}
+		reports[path] = report
 	}
 	return reports
 }
