@@ -67,7 +67,7 @@ func (r *reading) buildReport(ctx context.Context, e experiment.Experiment, isFr
 	if err != nil {
 		return out, err
 	}
-	if e = withLevelOfRun(e, versions); !settings.DateRange.IsZero() {
+	if e = withoutLaterStop(withSettingsOfRun(e, versions), versions, settings.AsOf); !settings.DateRange.IsZero() {
 		// A plan's interim analyses cover all units, so a date range gets always-valid intervals instead.
 		e.ExpectedUnits, e.PlannedUnits = cmp.Or(e.ExpectedUnits, e.PlannedUnits), 0
 	}

@@ -61,11 +61,29 @@ func isOfRun(v experiment.Version, run *experiment.Run) bool {
 	return v.Run != nil && v.Run.ID == run.ID
 }
 
-// withLevelOfRun returns e with the significance level that its run started with. A level that was set after the stop is meant for
-// the next run.
-func withLevelOfRun(e experiment.Experiment, versions []experiment.Version) experiment.Experiment {
-	if i := slices.IndexFunc(versions, func(v experiment.Version) bool { return isOfRun(v, e.Run) && v.State.Live() }); i >= 0 {
-		e.SignificanceLevel = versions[i].SignificanceLevel
+// withSettingsOfRun returns e with the significance level that its run started with, and as an A/A test if the run ended as one.
+// An edit of these settings after the stop is meant for the next run.
+func withSettingsOfRun(e experiment.Experiment, versions []experiment.Version) experiment.Experiment {
+	live := slices.DeleteFunc(slices.Clone(versions), func(v experiment.Version) bool { return !isOfRun(v, e.Run) || !v.State.Live() })
+	if len(live) > 0 {
+		e.SignificanceLevel, e.AA = live[0].SignificanceLevel, e.AA || live[len(live)-1].AA
+	}
+	return e
+}
+
+// withoutLaterStop returns e with a run that still continues, if the run stopped after the time asOf. The data of an earlier time must not
+// get the final test, because a reader could try times until a difference is significant.
+func withoutLaterStop(e experiment.Experiment, versions []experiment.Version, asOf *time.Time) experiment.Experiment {
+	if asOf == nil || !asOf.Before(e.Run.StoppedAt) {
+		return e
+	}
+	run := *e.Run
+	run.StoppedAt = time.Time{}
+	e.Run, e.State = &run, experiment.StateRunning
+	for _, v := range versions {
+		if isOfRun(v, e.Run) && v.State.Live() && !v.UpdatedAt.After(*asOf) {
+			e.State = v.State
+		}
 	}
 	return e
 }

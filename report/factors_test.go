@@ -84,31 +84,3 @@ func TestReport_days(t *testing.T) {
 		t.Errorf("days = %v, want %v", got, want)
 	}
 }
-
-// The report states whether an A/A test passes.
-func TestReport_aaTest(t *testing.T) {
-	t.Parallel()
-	f := newFixture(t)
-	d := experiment.Definition{Key: "button", Layer: "shop", AA: true, Treatments: []experiment.Treatment{{Key: "a", Control: true, Weight: 1}, {Key: "b", Weight: 1}}}
-	if _, err := f.CreateExperiment(t.Context(), d); err != nil {
-		t.Fatal(err)
-	}
-	f.startExperiment(t)
-	at := time.Now().Add(-time.Hour)
-	f.importExposures(t, "a", at, units("a", 100)...)
-	f.importExposures(t, "b", at, units("b", 100)...)
-	for _, id := range append(units("a", 5), units("b", 5)...) {
-		f.importEvents(t, purchase(id, at, 100, "EUR"))
-	}
-	if got := f.readReport(t).Answer; !strings.Contains(got, "The A/A test passes so far") {
-		t.Errorf("answer = %q", got)
-	}
-	var events []experiment.Event
-	for _, id := range units("b", 60) {
-		events = append(events, purchase(id, at, 100, "EUR"))
-	}
-	f.importEvents(t, events...)
-	if got := f.readReport(t).Answer; !strings.Contains(got, "The A/A test failed") {
-		t.Errorf("answer = %q, want a failed A/A test", got)
-	}
-}

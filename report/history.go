@@ -61,7 +61,7 @@ func (r *reading) buildHistory(ctx context.Context, e experiment.Experiment, q c
 	if err != nil {
 		return content.History{}, err
 	}
-	e = withLevelOfRun(e, versions)
+	e = withSettingsOfRun(e, versions)
 	out := content.History{
 		Experiment: e.Key, Run: e.Run.No, StartedAt: e.Run.StartedAt.UTC(), AsOf: q.Settings.AsOf,
 		TimeZone: c.zone.String(), Alpha: e.Alpha(), FixedHorizon: e.FixedHorizon, PlannedUnits: e.PlannedUnits,

@@ -70,6 +70,9 @@ type Report struct {
 	// Present if the run has stopped, and its verdict differs from the verdict at the stop, the shipment or the conclusion.
 	VerdictChange *VerdictChange `json:"verdict_change,omitempty"`
 
+	// Present only for an A/A test. The test is open until the data allow a comparison.
+	AATest AAResult `json:"aa_test,omitempty" jsonschema:"enum=open,enum=passed,enum=failed"`
+
 	DateRange    DateRange                     `json:"date_range,omitzero"`     // Present only on request. The report then has no verdict.
 	KillSwitches []experiment.KillSwitchPeriod `json:"kill_switches,omitempty"` // The periods whose events count although no unit got its treatment.
 	Withdrawals  []experiment.KillSwitchPeriod `json:"withdrawals,omitempty"`   // The periods whose events count for a treatment although it was withdrawn.

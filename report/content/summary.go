@@ -15,7 +15,17 @@ const (
 	OutcomeWon       Outcome = "won"           // a treatment is better than the control
 	OutcomeLost      Outcome = "lost"          // all treatments are worse than the control
 	OutcomeEven      Outcome = "no_difference" // the analysis is final and shows neither a win nor a loss
-	OutcomeUntrusted Outcome = "untrusted"     // a sample ratio mismatch, a pre-experiment imbalance, a biasing edit or missing events
+	OutcomeUntrusted Outcome = "untrusted"     // a sample ratio mismatch, a pre-experiment imbalance, a biasing edit, missing events or a failed A/A test
+)
+
+// AAResult is the result of an A/A test.
+type AAResult string
+
+// The results of an A/A test.
+const (
+	AAOpen   AAResult = "open"
+	AAPassed AAResult = "passed"
+	AAFailed AAResult = "failed"
 )
 
 // Gist is a one-line summary of a report, for lists of experiments.
@@ -76,9 +86,9 @@ func (r Report) Gist() Gist {
 	if reason == "" {
 		featured := c.mostSignificant
 		switch {
-		case c.leader != nil:
+		case c.leader != nil && r.AATest == "":
 			g.Outcome, featured = OutcomeWon, c.leader
-		case c.worse == len(c.others):
+		case c.worse == len(c.others) && r.AATest == "":
 			g.Outcome = OutcomeLost
 		case c.final:
 			g.Outcome = OutcomeEven
@@ -90,7 +100,7 @@ func (r Report) Gist() Gist {
 		scale := c.metric.Scale(r.Method)
 		g.Metric, g.Change = c.metric.Metric, scale.Change(scale.Effect(difference, lift).Estimate.Value)
 	}
-	if r.SRM.Mismatch || r.hasUnlikeGroups() || len(r.Edits) > 0 || r.lacksEvents(r.firstGoal()) {
+	if r.SRM.Mismatch || r.hasUnlikeGroups() || len(r.Edits) > 0 || r.lacksEvents(r.firstGoal()) || r.AATest == AAFailed {
 		g.Outcome, g.Change = OutcomeUntrusted, ""
 	}
 	return g
@@ -104,6 +114,7 @@ func (r Report) problems() (out []string) {
 		}
 	}
 	addIf(r.VerdictChange != nil, "verdict changed")
+	addIf(r.AATest == AAFailed, "A/A test failed")
 	addIf(r.SRM.Mismatch, "sample ratio mismatch (SRM)")
 	addIf(r.Checks.hasPreExposureBias(), "pre-experiment imbalance")
 	addIf(r.LeftOut.IsUneven, "uneven exclusions")

@@ -28,6 +28,9 @@ func (r Report) WriteText(w io.Writer) error {
 	if !r.DateRange.IsZero() {
 		writeParagraph(&b, "", r.DateRange.Describe("units", func(t time.Time) string { return t.UTC().Format(secondLayout) }))
 	}
+	if r.AsOf != nil {
+		writeParagraph(&b, "", "The report shows what was known at "+r.AsOf.UTC().Format(secondLayout)+".")
+	}
 	if p := r.Method.Plan; p != nil {
 		writeParagraph(&b, "", p.Text())
 	}

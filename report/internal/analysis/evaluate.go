@@ -48,7 +48,7 @@ func (d *Design) Evaluate(r *content.Report, archivedPValues []stats.Number) (er
 	r.Warnings = content.Warn(*r)
 	r.Answer, r.Winner = content.Decide(*r)
 	if r.BeatControl = content.BeatControl(*r); d.e.AA {
-		r.Answer, r.Winner, r.BeatControl = aaTestAnswer(*r), "", nil
+		return d.evaluateAATest(r)
 	}
 	return nil
 }
@@ -217,22 +217,4 @@ func (d *Design) addChanceToBeat(m content.Metric) (err error) {
 		}
 	}
 	return nil
-}
-
-// aaTestAnswer returns the conclusion of an A/A test, which states whether the test found a spurious difference.
-func aaTestAnswer(r content.Report) string {
-	tested := false
-	for _, m := range r.Metrics {
-		for _, c := range m.Comparisons() {
-			tested = tested || c.Decided()
-			if !r.SRM.Mismatch && m.Direction(*c, r.Alpha) != 0 {
-				return "The A/A test failed: the treatments are identical, but " + m.Metric + " differs significantly between them. " +
-					"Check how events and exposures are sent."
-			}
-		}
-	}
-	if r.SRM.Mismatch || !tested {
-		return r.Answer
-	}
-	return "The A/A test passes so far: no metric differs significantly between the identical treatments."
 }
