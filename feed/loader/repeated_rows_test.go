@@ -48,7 +48,7 @@ func TestEvents_loadedAgainUnderAMergedID(t *testing.T) {
 		if got := c.load(line); strings.Contains(got, "count twice") {
 			t.Errorf("%s: repeating the load stores nothing, but the remarks are %q", c.name, got)
 		}
-		b.expectQuery(fmt.Sprintf(`SELECT count(*)::text FROM event e JOIN unit u ON u.key = e.unit_key WHERE u.id LIKE '%d-%%'`, i), fmt.Sprint(c.events))
+		b.expectQuery(fmt.Sprintf(`SELECT count(*)::text FROM event e JOIN unit u ON u.key = e.unit_key WHERE e.type = 'purchase' AND u.id LIKE '%d-%%'`, i), fmt.Sprint(c.events))
 	}
 }
 
@@ -66,7 +66,7 @@ func (b *fixture) newDeliveries() map[string]orderLoader {
 				*e.ItemsTotal = -500
 			}
 			if hasOrder {
-				e.Order = cells[0]
+				e.Order, e.Value = cells[0], new(1.5)
 			}
 			_, err = b.node.Store.Record(b.t.Context(), []experiment.Event{e})
 			testkit.NoError(b.t, err)
@@ -103,8 +103,8 @@ func TestEvents_loadedAgainWithOtherColumns(t *testing.T) {
 				remarks := loadSecond(line)
 				loadSecond(line)
 				counted := b.query(`SELECT count(DISTINCT CASE WHEN items_total >= 0 AND order_id IS NOT NULL THEN order_id ELSE e.id::text END)::text
-					FROM event e JOIN unit u ON u.key = e.unit_key WHERE u.id = '` + id + `'`)
-				mayBeSeparate := first != "plain" && (second == "id" || strings.HasPrefix(row, "00:"))
+					FROM event e JOIN unit u ON u.key = e.unit_key WHERE e.type = 'purchase' AND u.id = '` + id + `'`)
+				mayBeSeparate := first != "plain" && (second == "id" || strings.HasPrefix(row, "00:") || strings.HasSuffix(row, "-5") && second != "order")
 				if hasWarning := strings.Contains(remarks, "count twice"); counted != map[bool]string{false: "1", true: "2"}[hasWarning] || hasWarning && !mayBeSeparate {
 					t.Errorf("%s, then %s, at %s: the row counts %s times, and the remarks are %q", first, second, row, counted, remarks)
 				}
@@ -126,6 +126,39 @@ func TestEvents_withEqualValuesAndOtherIDsStaySeparate(t *testing.T) {
 			t.Errorf("%s: the remarks are %q", c.delivery, remarks)
 		}
 		b.expectQuery(fmt.Sprintf(`SELECT count(*)::text FROM event e JOIN unit u ON u.key = e.unit_key WHERE u.id = 'user%d'`, i), "2")
+	}
+}
+
+func TestEvents_repeatedInSeveralLoads(t *testing.T) {
+	t.Parallel()
+	b := newFixture(t)
+	deliveries := b.newDeliveries()
+	deliveries["void"] = func(lines ...string) string {
+		id, err := experiment.ParseEventID(b.query(`SELECT e.id::text FROM event e JOIN unit u ON u.key = e.unit_key WHERE e.type = 'purchase' AND u.id = '` + strings.Split(lines[0], ",")[1] + `'`))
+		testkit.NoError(t, err)
+		testkit.NoError(t, b.node.Store.VoidEvent(t.Context(), id))
+		return ""
+	}
+	for i, c := range []struct{ steps, total string }{ // Each step has a delivery, a row's ID, the seconds of its time and its amount.
+		{"plain,1,02,5 id,1,02,5 id,2,02,5 id,3,02,5 id,1,02,5 plain,1,02,5", "1500"},
+		{"api,1,02,5 plain,1,02,5 void,1,02,5 plain,1,02,5", "0"},
+		{"api,1,02.4,5 plain,1,02,5", "500"},
+		{"api+order,1,02.4,-5 order,1,02,-5", "-500"},
+		{"api,1,02.4,5 plain,1,02.5,5", "1000"},
+		{"plain,1,02.4,5 plain,1,02,5", "1000"},
+		{"api+order,1,02,-5 order,1,02,-5 order,1,02,-5", "-500"},
+	} {
+		for step := range strings.FieldsSeq(c.steps) {
+			cells := strings.Split(step, ",")
+			remarks := deliveries[cells[0]](fmt.Sprintf("%d-%s,user%[1]d,2026-01-02T10:01:%[3]sZ,%[4]s", i, cells[1], cells[2], cells[3]))
+			if strings.Contains(remarks, "both refunds") {
+				t.Errorf("%s: the remarks are %q", c.steps, remarks)
+			}
+		}
+		if got := b.query(fmt.Sprintf(`SELECT coalesce(sum(items_total), 0)::text FROM event e JOIN unit u ON u.key = e.unit_key
+			WHERE e.type = 'purchase' AND u.id = 'user%d'`, i)); got != c.total {
+			t.Errorf("%s: the total is %s, want %s", c.steps, got, c.total)
+		}
 	}
 }
 

@@ -90,6 +90,14 @@ func compareEventRows(a, b eventRow) int {
 	return cmp.Or(bytes.Compare(a.id[:], b.id[:]), cmp.Compare(a.row, b.row))
 }
 
+// mergeRows returns the sorted rows together with more rows, in the same order.
+func mergeRows(sorted, more []eventRow) []eventRow {
+	if len(more) == 0 {
+		return sorted
+	}
+	return slices.SortedFunc(slices.Values(slices.Concat(sorted, more)), compareEventRows)
+}
+
 // eventRow is an event with its sort keys.
 type eventRow struct {
 	id    experiment.EventID

@@ -100,19 +100,22 @@ func (b eventBatch) storePlainEvents(ctx context.Context, tx pgx.Tx, now time.Ti
 		if len(corrections.outdated) > 0 {
 			b.rows = slices.DeleteFunc(slices.Clone(b.rows), func(r eventRow) bool { return corrections.outdated[r.id] })
 		}
-		if len(corrections.copies) > 0 {
-			b.rows = slices.SortedFunc(slices.Values(slices.Concat(b.rows, corrections.copies)), compareEventRows)
-		}
+		b.rows = mergeRows(b.rows, corrections.copies)
 	}
 	if b.rows, err = anonymizeRefunds(ctx, tx, b.rows); err != nil {
 		return result, err
 	}
+	var voided []eventRow
 	var repeated []string
-	if b.rows, repeated, err = b.skipRepeatedRows(ctx, tx); err != nil {
+	if b.rows, voided, repeated, err = b.skipRepeatedRows(ctx, tx); err != nil {
 		return result, err
 	}
-	result.Remarks = append(result.Remarks, repeated...)
-	inserted, err := loadEvents(ctx, tx, b.guess, b.part, b.rows, now)
+	refundNotes, err := b.describeRepeatedRefunds(ctx, tx)
+	if err != nil {
+		return result, err
+	}
+	result.Remarks = slices.Concat(result.Remarks, repeated, refundNotes)
+	inserted, err := loadEvents(ctx, tx, b.guess, b.part, mergeRows(b.rows, voided), now)
 	if err == nil {
 		err = finishMovedOrders(ctx, tx, corrections.moved, now)
 	}
@@ -122,7 +125,7 @@ func (b eventBatch) storePlainEvents(ctx context.Context, tx pgx.Tx, now time.Ti
 	if err != nil {
 		return result, err
 	}
-	if result.Inserted = int(inserted); result.Inserted < len(b.rows) && b.file.IDs != experiment.IDsFromSender {
+	if result.Inserted = max(0, int(inserted)-len(voided)); result.Inserted < len(b.rows) && b.file.IDs != experiment.IDsFromSender {
 		notes, err := b.compareSkippedRows(ctx, tx, corrections.copies, now)
 		if err != nil {
 			return result, fmt.Errorf("cannot compare skipped rows with the stored events: %w", err)

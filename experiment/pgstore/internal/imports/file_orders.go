@@ -249,8 +249,7 @@ func correctOrders(
 ) (rest orderCorrections, result experiment.ImportResult, err error) {
 	orders, duplicateIDs := groupOrders(events)
 	if len(orders) == 0 {
-		result.Remarks, err = describeRefunds(ctx, tx, events, nil)
-		return rest, result, err
+		return rest, result, nil
 	}
 	// If the batch itself has an order ID under two units, the ID does not identify an order in this source.
 	if err := readStoredOrders(ctx, tx, orders, len(duplicateIDs) == 0, file.Reload); err != nil {
@@ -283,9 +282,9 @@ func correctOrders(
 			cancelled = append(cancelled, o.Order)
 		}
 	}
-	refundWarnings, err := describeRefunds(ctx, tx, events, changed)
+	refunded, err := findRefundedOrders(ctx, tx, changed)
 	if err != nil {
-		return rest, result, err
+		return rest, result, fmt.Errorf("read the refunds of corrected orders: %w", err)
 	}
 	stopped, err := findOrdersOfStoppedRuns(ctx, tx, undated)
 	if err != nil {
@@ -298,7 +297,7 @@ func correctOrders(
 	leftBehind, err := moveOrders(ctx, tx, moved, now)
 	rest.moved = moved
 	result.Corrected, result.Moved, result.Remarks = len(changed), len(moved), slices.Concat(
-		refundWarnings, describeOrders(stopped, stoppedRunWarning), describeOrders(outdated, outdatedRowWarning),
+		describeOrders(refunded, refundedTotalWarning), describeOrders(stopped, stoppedRunWarning), describeOrders(outdated, outdatedRowWarning),
 		describeOrders(unrestorable, "reports ignore the row, because an earlier load moved the order to another buyer, and xpd cannot identify that buyer; "+
 			"to restore the order, void the other buyer's purchase and give the row a later timestamp"),
 		describeOrders(duplicateIDs, "the file has the order ID under several units, so each unit has its own order, and xpd corrected no buyers in this batch"),
@@ -309,22 +308,21 @@ func correctOrders(
 	return rest, result, err
 }
 
-// describeRefunds returns warnings about refunds that may be subtracted twice. The amounts cannot show whether
-// a corrected total or a larger refund includes a stored refund, so the user must decide.
-func describeRefunds(ctx context.Context, tx pgx.Tx, events []experiment.Event, changed []*fileOrder) ([]string, error) {
-	refunded, err := findRefundedOrders(ctx, tx, changed)
-	if err != nil {
-		return nil, fmt.Errorf("read the refunds of corrected orders: %w", err)
+// describeRepeatedRefunds returns a warning about the batch's refunds that may be subtracted twice. The amounts cannot show whether
+// a larger refund includes a stored refund, so the user must decide.
+func (b eventBatch) describeRepeatedRefunds(ctx context.Context, tx pgx.Tx) ([]string, error) {
+	var refunds []experiment.Event
+	for _, r := range b.rows {
+		if b.file.IDs != experiment.IDsFromSender && isOrderRefund(r.event) {
+			refunds = append(refunds, *r.event)
+		}
 	}
-	repeated, err := findRepeatedRefunds(ctx, tx, events)
+	repeated, err := findRepeatedRefunds(ctx, tx, refunds)
 	if err != nil {
 		return nil, fmt.Errorf("cannot compare refunds with the stored refunds: %w", err)
 	}
-	return slices.Concat(
-		describeOrders(refunded, refundedTotalWarning),
-		describeOrders(repeated, "another refund with the same timestamp is stored, and both refunds are subtracted; "+
-			"if the new refund includes or corrects the earlier refund, void the earlier refund"),
-	), nil
+	return describeOrders(repeated, "another refund with the same timestamp is stored, and both refunds are subtracted; "+
+		"if the new refund includes or corrects the earlier refund, void the earlier refund"), nil
 }
 
 // describeOrders returns one warning about some orders, or no warning if there are no orders.

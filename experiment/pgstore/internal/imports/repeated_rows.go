@@ -24,6 +24,7 @@ type repetition struct {
 
 	twin    twin
 	kinship kinship
+	isKnown bool // an earlier batch has skipped the row
 }
 
 // findRepetitions pairs the batch's new rows that isSelected accepts with their twins. Each twin stands for one row, and for none if the
@@ -34,20 +35,25 @@ func (b eventBatch) findRepetitions(ctx context.Context, tx pgx.Tx, isSelected f
 		return nil, nil
 	}
 	twins, err := readTwins(ctx, tx, rows, b.rows)
-	if err != nil || len(twins) == 0 {
+	if err != nil || len(twins.byLikeness) == 0 {
 		return nil, err
 	}
-	rows = slices.DeleteFunc(rows, func(r eventRow) bool { return twins[newLikeness(momentOf(r), r.event)] == nil })
+	rows = slices.DeleteFunc(rows, func(r eventRow) bool { return twins.byLikeness[newLikeness(momentOf(r), r.event)] == nil })
 	isTaken, err := findStoredKeys(ctx, tx, `SELECT id FROM event WHERE id = ANY ($1::uuid[])`, idsOfEvents(rows))
 	if err != nil {
 		return nil, err
 	}
+	for id, isClaimed := range twins.isClaimed {
+		isTaken[id] = isTaken[id] || isClaimed && b.file.IDs == experiment.IDsFromColumn
+	}
 	var found []repetition
 	for _, r := range rows {
+		alike := twins.byLikeness[newLikeness(momentOf(r), r.event)]
 		if isTaken[r.id] {
-			continue
-		}
-		if best := b.chooseTwin(r, twins[newLikeness(momentOf(r), r.event)], isTaken); best.kinship != separateEvents {
+			if i := slices.IndexFunc(alike, func(t twin) bool { return t.id == twins.ofSkipped[r.id] }); i >= 0 {
+				found = append(found, repetition{r, alike[i], sameEvent, true})
+			}
+		} else if best := b.chooseTwin(r, alike, isTaken); best.kinship != separateEvents {
 			found, isTaken[best.twin.id] = append(found, best), true
 		}
 	}
@@ -62,7 +68,7 @@ func (b eventBatch) chooseTwin(r eventRow, twins []twin, isTaken map[[16]byte]bo
 			return repetition{} // The order ID identifies a total.
 		}
 		if k := t.compareWith(r, b.file.IDs); (k > best.kinship || k == best.kinship && hasOrder) && !isTaken[t.id] {
-			best = repetition{r, t, k}
+			best = repetition{eventRow: r, twin: t, kinship: k}
 		}
 	}
 	return best
@@ -80,28 +86,45 @@ func (b eventBatch) nameRepeatedOrders(ctx context.Context, tx pgx.Tx) (notes []
 	return append(notes, warnOfTwins(found)...), nil
 }
 
-// skipRepeatedRows returns the rows of the batch without those that xpd has under another event ID, and notes on the twins. The twin of a
-// skipped row gets the row's order ID and new properties.
-func (b eventBatch) skipRepeatedRows(ctx context.Context, tx pgx.Tx) (rest []eventRow, notes []string, err error) {
+// skipRepeatedRows separates the rows of the batch that xpd has under another event ID, and returns them as voided events, unless an earlier
+// batch has stored those. The twin of a skipped row gets the row's order ID and new properties.
+func (b eventBatch) skipRepeatedRows(ctx context.Context, tx pgx.Tx) (rest, voided []eventRow, notes []string, err error) {
 	found, err := b.findRepetitions(ctx, tx, func(e *experiment.Event) bool { return !tables.IsOrderTotal(e) })
 	if err == nil {
 		notes, err = nameOrders(ctx, tx, found)
 	}
 	if err != nil {
-		return nil, nil, fmt.Errorf("compare rows with the stored events: %w", err)
+		return nil, nil, nil, fmt.Errorf("compare rows with the stored events: %w", err)
 	} else if len(found) == 0 {
-		return b.rows, nil, nil
+		return b.rows, nil, nil, nil
 	}
 	var asTwins []eventRow
 	isSkipped := map[experiment.EventID]bool{}
 	for _, r := range found {
-		if isSkipped[r.id] = r.kinship == sameEvent; isSkipped[r.id] && (r.twin.order == "" || isOrderRefund(r.event)) {
+		if r.kinship != sameEvent {
+			continue
+		}
+		if isSkipped[r.id] = true; !r.isKnown {
+			voided = append(voided, r.voidRow())
+		}
+		if r.twin.order == "" || isOrderRefund(r.event) { // A row without an order ID must not change the versions of an order.
 			asTwins = append(asTwins, eventRow{id: r.twin.id, unit: r.twin.unit, event: r.event})
 		}
 	}
 	added, err := addProperties(ctx, tx, asTwins)
 	rest = slices.DeleteFunc(slices.Clone(b.rows), func(r eventRow) bool { return isSkipped[r.id] })
-	return rest, slices.Concat(describeTwins("skipped", found, sameEvent, ""), warnOfTwins(found), notes, added), err
+	return rest, voided, slices.Concat(describeTwins("skipped", found, sameEvent, ""), warnOfTwins(found), notes, added), err
+}
+
+// voidRow returns the row as a voided event that names its twin.
+func (r repetition) voidRow() eventRow {
+	e, row := *r.event, r.eventRow
+	e.Type, e.Properties = "("+e.Type+")", map[string]experiment.Value{twinProperty: experiment.StringValue(r.twin.id.String())}
+	if item, ok := r.event.Properties["item"]; ok {
+		e.Properties["item"] = item
+	}
+	row.event = &e
+	return row
 }
 
 // nameOrders gives each row's order ID to a twin that is the same event and lacks the ID, and returns a note on these twins.

@@ -3,6 +3,7 @@ package imports
 import (
 	"context"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -17,11 +18,15 @@ import (
 // coarsestStep divides every date in any time zone, and every full hour. Separate events often share such a timestamp.
 const coarsestStep = 15 * time.Minute
 
-// readMomentsSQL returns the events that the units $1, or IDs that were merged with them, have at the times $2. The first column is a zero-based
-// index into these arrays.
+// twinProperty has the ID of the twin of a skipped row. Such a row is stored as a voided event, so that later batches know the pair.
+const twinProperty = "repeats_event"
+
+// readMomentsSQL returns the events that the units $1, or IDs that were merged with them, have in the seconds $2. The first column is a zero-based
+// index into these arrays. $3 lists the units that have merged IDs.
 const readMomentsSQL = `
-SELECT i - 1, e.id, e.unit_key, e.type, e.value, e.items_total, e.discounts, coalesce(e.currency::text, ''), coalesce(e.order_id, ''),
-	CASE WHEN jsonb_typeof(e.properties -> 'item') = 'string' THEN e.properties ->> 'item' ELSE '' END
+SELECT i - 1, e.id, e.unit_key, e.type, e.occurred_at, e.value, e.items_total, e.discounts, coalesce(e.currency::text, ''), coalesce(e.order_id, ''),
+	CASE WHEN jsonb_typeof(e.properties -> 'item') = 'string' THEN e.properties ->> 'item' ELSE '' END,
+	CASE WHEN e.type LIKE '(%' THEN coalesce(e.properties ->> '` + twinProperty + `', '') ELSE '' END
 FROM (
 	SELECT * FROM unnest($1::uuid[], $2::timestamptz[]) WITH ORDINALITY batch (unit_key, occurred_at, i)
 	UNION ALL
@@ -31,16 +36,19 @@ FROM (
 	) other
 	WHERE batch.unit_key = ANY ($3::uuid[])
 ) moment
-CROSS JOIN LATERAL (SELECT * FROM event e WHERE e.unit_key = moment.unit_key AND e.occurred_at = moment.occurred_at OFFSET 0) e
+CROSS JOIN LATERAL (
+	SELECT * FROM event e
+	WHERE e.unit_key = moment.unit_key AND e.occurred_at >= moment.occurred_at AND e.occurred_at < moment.occurred_at + interval '1 second' OFFSET 0
+) e
 ORDER BY i, e.id`
 
-// moment is a unit and a time, in microseconds.
+// moment is a unit and a Unix time in seconds.
 type moment struct {
 	unit experiment.UnitKey
 	at   int64
 }
 
-func momentOf(r eventRow) moment { return moment{r.unit, r.event.OccurredAt.UnixMicro()} }
+func momentOf(r eventRow) moment { return moment{r.unit, r.event.OccurredAt.Unix()} }
 
 // likeness has the fields that a row shares with its twins.
 type likeness struct {
@@ -54,7 +62,7 @@ type likeness struct {
 
 func newLikeness(m moment, e *experiment.Event) likeness {
 	l := likeness{moment: m, eventType: e.Type, currency: e.Currency, itemsTotal: valueOrZero(e.ItemsTotal), discounts: valueOrZero(e.Discounts)}
-	if e.Value != nil {
+	if e.Value != nil && e.ItemsTotal == nil { // Files give purchases no value.
 		l.hasValue, l.value = true, *e.Value
 	}
 	return l
@@ -64,6 +72,7 @@ func newLikeness(m moment, e *experiment.Event) likeness {
 type twin struct {
 	id          experiment.EventID
 	unit        experiment.UnitKey
+	at          time.Time
 	order, item string
 
 	isOwn        bool // the event has the unit that the row names
@@ -96,42 +105,62 @@ func itemOf(e *experiment.Event) string {
 	return item
 }
 
+// storedTwins describes the stored events at the moments of some rows.
+type storedTwins struct {
+	byLikeness map[likeness][]twin
+	ofSkipped  map[experiment.EventID]experiment.EventID // the twin of each row that an earlier batch has skipped
+	isClaimed  map[experiment.EventID]bool               // the twin stands for a row that has an event ID from its source
+}
+
 // readTwins returns the stored events at the moments of rows, apart from the events whose IDs are in batch.
-func readTwins(ctx context.Context, tx pgx.Tx, rows, batch []eventRow) (map[likeness][]twin, error) {
+func readTwins(ctx context.Context, tx pgx.Tx, rows, batch []eventRow) (twins storedTwins, err error) {
 	var samples []eventRow // one row for each moment
 	var units [][16]byte
 	var times []time.Time
 	isListed := make(map[moment]bool, len(rows))
 	for _, r := range rows {
 		if m := momentOf(r); !isListed[m] {
-			isListed[m], samples, units, times = true, append(samples, r), append(units, r.unit), append(times, r.event.OccurredAt)
+			isListed[m], samples, units, times = true, append(samples, r), append(units, r.unit), append(times, time.Unix(m.at, 0))
 		}
 	}
 	var merged [][16]byte
 	if err := tx.QueryRow(ctx, `SELECT ARRAY(SELECT unit_key FROM alias WHERE unit_key = ANY ($1::uuid[]))`, units).Scan(&merged); err != nil {
-		return nil, err
+		return twins, err
 	}
 	isInBatch := make(map[experiment.EventID]bool, len(batch))
 	for _, r := range batch {
 		isInBatch[r.id] = true
 	}
-	twins := map[likeness][]twin{}
+	twins = storedTwins{map[likeness][]twin{}, map[experiment.EventID]experiment.EventID{}, map[experiment.EventID]bool{}}
 	var i int
 	var id, unit [16]byte
 	var e experiment.Event
-	var item string
+	var item, repeats string
 	found, _ := tx.Query(ctx, readMomentsSQL, units, times, merged) //nolint:rowserrcheck // ForEachRow returns the errors.
-	_, err := pgx.ForEachRow(found, []any{&i, &id, &unit, &e.Type, &e.Value, &e.ItemsTotal, &e.Discounts, &e.Currency, &e.Order, &item}, func() error {
-		if r := samples[i]; !isInBatch[id] {
-			e.ID, e.Unit, e.OccurredAt = id, r.event.Unit, r.event.OccurredAt
-			t := twin{id: id, unit: unit, order: e.Order, item: item, isOwn: r.unit == unit && !r.isAnonymous}
+	columns := []any{&i, &id, &unit, &e.Type, &e.OccurredAt, &e.Value, &e.ItemsTotal, &e.Discounts, &e.Currency, &e.Order, &item, &repeats}
+	_, err = pgx.ForEachRow(found, columns, func() error {
+		r := samples[i]
+		e.ID, e.Unit = id, r.event.Unit
+		if twinID, isSkipped := parseTwinID(repeats); isSkipped {
+			e.Type = strings.Trim(e.Type, "()")
+			twins.ofSkipped[id], twins.isClaimed[twinID] = twinID, twins.isClaimed[twinID] || !hasContentID(&e, item)
+		} else if !isInBatch[id] {
+			t := twin{id: id, unit: unit, at: e.OccurredAt, order: e.Order, item: item, isOwn: r.unit == unit && !r.isAnonymous}
 			t.hasContentID = t.isOwn && isDerived(id) && hasContentID(&e, item)
 			key := newLikeness(momentOf(r), &e)
-			twins[key] = append(twins[key], t)
+			twins.byLikeness[key] = append(twins.byLikeness[key], t)
 		}
 		return nil
 	})
 	return twins, err
+}
+
+func parseTwinID(text string) (experiment.EventID, bool) {
+	if text == "" {
+		return experiment.EventID{}, false
+	}
+	id, err := experiment.ParseEventID(text)
+	return id, err == nil
 }
 
 // kinship says whether a row and a twin are the same event.
@@ -148,13 +177,18 @@ func (t twin) compareWith(r eventRow, origin experiment.IDOrigin) kinship {
 	differ := func(a, b string) bool { return a != "" && b != "" && a != b }
 	e := r.event
 	isPrecise := !e.OccurredAt.Truncate(coarsestStep).Equal(e.OccurredAt)
+	isSameTime := t.at.UnixMicro() == e.OccurredAt.UnixMicro()
 	switch {
-	case differ(t.order, e.Order), differ(t.item, itemOf(e)):
+	case differ(t.order, e.Order), differ(t.item, itemOf(e)), !isSameTime && t.at.Nanosecond() != 0 && e.OccurredAt.Nanosecond() != 0:
 		return separateEvents
-	case t.hasContentID:
-		return sameEvent
-	case origin == experiment.IDsFromColumn && t.isOwn && t.order == e.Order && (isDerived(t.id) || !isDerived(r.id)):
+	case origin == experiment.IDsFromColumn && t.isOwn && !t.hasContentID && t.order == e.Order && (isDerived(t.id) || !isDerived(r.id)):
 		return separateEvents // The source has given the events different IDs.
+	case e.Order == "" && t.order != "" && valueOrZero(e.ItemsTotal) < 0:
+		return possiblySameEvent // The twin may name an unknown order, and then counts nowhere.
+	case t.hasContentID && isSameTime:
+		return sameEvent
+	case e.Order == "" && !isSameTime && isDerived(t.id):
+		return possiblySameEvent // A file with fractions of a second can have both events.
 	case isOrderRefund(e) && t.order != "", isPrecise && (origin == experiment.IDsFromContent || e.Order != ""):
 		return sameEvent
 	}
