@@ -99,10 +99,14 @@
   ansible.builtin.include_tasks: extensions.yml
   when: postgresql_extensions | length > 0
 
-- name: Check whether needrestart is installed
-  ansible.builtin.stat:
+# The directory does not show whether needrestart is installed, because the xpd package creates the directory too.
+- name: Create the configuration directory of needrestart
+  ansible.builtin.file:
     path: /etc/needrestart/conf.d
-  register: postgresql_needrestart
+    state: directory
+    owner: root
+    group: root
+    mode: "0755"
 
 - name: Prevent library updates from restarting xpd on all hosts at once
   ansible.builtin.copy:
@@ -113,4 +117,3 @@
     owner: root
     group: root
     mode: "0644"
-  when: postgresql_needrestart.stat.exists
