@@ -125,6 +125,9 @@ func (im *assignmentImport) run(ctx context.Context, tx pgx.Tx) error {
 	if err := im.insert(ctx, tx, im.target.State.Live()); err != nil {
 		return err
 	}
+	if err := im.excludeMerged(ctx, tx); err != nil { // The batch itself can give two IDs of a user different treatments.
+		return err
+	}
 	return im.finish(ctx, tx)
 }
 
@@ -339,14 +342,20 @@ const (
 	// the start of the run ($2).
 	earliestRowsSQL = `(SELECT unit_key, treatment, min(nullif(assigned_at, $2)) AS at FROM import_assignment GROUP BY unit_key, treatment) i`
 
-	// correctAssignedAtSQL replaces the default time or a later time. Merged identities are not corrected, because their earliest
-	// assignment determines their treatment.
+	// correctAssignedAtSQL replaces the default time or a later time. A merged identity is not corrected if another of its IDs has another
+	// treatment in the run, or is in another live experiment of the layer, because the earliest assignment then determines the treatment.
 	correctAssignedAtSQL = `
 UPDATE assignment a SET assigned_at = i.at,
     attributes = CASE WHEN i.at > a.assigned_at - interval '1 minute' THEN a.attributes END -- The treatment may have changed later values.
 FROM ` + earliestRowsSQL + `
 WHERE a.unit_key = i.unit_key AND a.run_id = $1 AND a.treatment = i.treatment AND (a.assigned_at > i.at OR a.assigned_at = $2 AND i.at IS NOT NULL)
-    AND NOT EXISTS (SELECT FROM alias m WHERE m.unit_key = a.unit_key)`
+    AND NOT EXISTS (
+        SELECT FROM alias m JOIN alias o USING (person)
+        CROSS JOIN LATERAL (SELECT run_id, treatment FROM assignment WHERE unit_key = o.unit_key OFFSET 0) other
+        JOIN experiment x ON x.run_id = other.run_id
+        WHERE m.unit_key = a.unit_key AND CASE WHEN other.run_id = $1 THEN other.treatment <> a.treatment
+            ELSE x.state IN ('running', 'paused') AND x.layer_id = (SELECT layer_id FROM experiment WHERE run_id = $1) END
+        OFFSET 0)`
 
 	// correctExposedAtSQL replaces the default time, and a later time if the rows are exposures ($3).
 	correctExposedAtSQL = `

@@ -88,11 +88,18 @@ ORDER BY i.unit_key
 ON CONFLICT DO NOTHING`
 )
 
+func (im *assignmentImport) excludeMerged(ctx context.Context, tx pgx.Tx) error {
+	if _, err := tx.Exec(ctx, excludeMergedSQL, *im.target.RunID, im.now); err != nil {
+		return fmt.Errorf("cannot record conflicting assignments of merged IDs: %w", err)
+	}
+	return nil
+}
+
 // rejectMerged rejects the IDs whose merged identity has a treatment under another ID. If that treatment is in the same run
 // and differs from the imported treatment, rejectMerged also excludes the ID from reports.
 func (im *assignmentImport) rejectMerged(ctx context.Context, tx pgx.Tx) error {
-	if _, err := tx.Exec(ctx, excludeMergedSQL, *im.target.RunID, im.now); err != nil {
-		return fmt.Errorf("cannot record conflicting assignments of merged IDs: %w", err)
+	if err := im.excludeMerged(ctx, tx); err != nil {
+		return err
 	}
 	rows, err := tx.Query(ctx, rejectMergedSQL, *im.target.RunID, im.target.LayerID)
 	if err != nil {

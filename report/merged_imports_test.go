@@ -1,0 +1,51 @@
+package report_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/testkit"
+)
+
+// A report does not depend on whether the IDs of a user are merged before or after the import of their assignments.
+func TestReport_ofAssignmentsThatAreImportedForMergedIDs(t *testing.T) {
+	t.Parallel()
+	early, late := time.Now().Add(-3*time.Hour), time.Now().Add(-time.Hour)
+	row := func(id, treatment string, at time.Time) experiment.ImportedAssignment {
+		return experiment.ImportedAssignment{Unit: unit(id), Treatment: treatment, At: at}
+	}
+	for name, tt := range map[string]struct {
+		batches             [][]experiment.ImportedAssignment
+		buyers, conflicting int64
+	}{
+		"two treatments":  {batches: [][]experiment.ImportedAssignment{{row("cookie", "a", early), row("account", "b", late)}}, conflicting: 1},
+		"one treatment":   {batches: [][]experiment.ImportedAssignment{{row("cookie", "a", early), row("account", "a", late)}}, buyers: 1},
+		"an added time":   {batches: [][]experiment.ImportedAssignment{{row("cookie", "a", time.Time{})}, {row("cookie", "a", early)}}, buyers: 1},
+		"an earlier time": {batches: [][]experiment.ImportedAssignment{{row("cookie", "a", late)}, {row("cookie", "a", early)}}, buyers: 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			for mergeAfter := range len(tt.batches) + 1 {
+				f := newFixture(t)
+				f.runStore(t)
+				f.createDraft(t, nil, map[string]int{"a": 1, "b": 1}, "a", "b")
+				f.startExperiment(t)
+				f.importEvents(t, purchase("account", early.Add(time.Hour), 100, "EUR"))
+				for i := range len(tt.batches) + 1 {
+					if i == mergeAfter {
+						f.mergeIdentities(t, "cookie", "account")
+					}
+					if i < len(tt.batches) {
+						_, err := f.ImportAssignments(t.Context(), experiment.AssignmentImport{Experiment: "button", UnitType: "user", Exposed: true, Rows: tt.batches[i]})
+						testkit.NoError(t, err)
+					}
+				}
+				r := f.readReport(t)
+				if buyers := r.Metrics[0].Results[0].Converted; buyers != tt.buyers || r.LeftOut.Conflicting != tt.conflicting {
+					t.Errorf("with the merge after %d batches: %d buyers and %d conflicting units", mergeAfter, buyers, r.LeftOut.Conflicting)
+				}
+			}
+		})
+	}
+}
