@@ -162,6 +162,15 @@ func TestEvents_repeatedInSeveralLoads(t *testing.T) {
 	}
 }
 
+// A stopped run reads the purchase event, and not the total that a later file repeats.
+func TestEvents_addPropertiesToAnOrderFromTheAPI(t *testing.T) {
+	t.Parallel()
+	b := newFixture(t)
+	b.newDeliveries()["api+order"]("7,ann,2026-01-02T10:01:02.4Z,5")
+	b.newImportLoader(func(e *csvimport.Events) { e.PropertyColumns = []string{"u"} })("7,ann,2026-01-02T10:01:02Z,5")
+	b.expectQuery(`SELECT coalesce(properties ->> 'u', '') FROM event WHERE value IS NOT NULL`, "ann")
+}
+
 func TestEvents_withoutATimeGetANoteIfTheyAreSkipped(t *testing.T) {
 	t.Parallel()
 	b := newFixture(t)

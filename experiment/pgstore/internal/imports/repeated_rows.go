@@ -64,8 +64,11 @@ func (b eventBatch) findRepetitions(ctx context.Context, tx pgx.Tx, isSelected f
 func (b eventBatch) chooseTwin(r eventRow, twins []twin, isTaken map[[16]byte]bool) (best repetition) {
 	for _, t := range twins {
 		hasOrder := t.order != "" && t.order == r.event.Order
-		if hasOrder && tables.IsOrderTotal(r.event) {
-			return repetition{} // The order ID identifies a total.
+		if hasOrder && tables.IsOrderTotal(r.event) { // The order ID identifies a total.
+			if isDerived(t.id) {
+				return repetition{}
+			}
+			return repetition{eventRow: r, twin: t, kinship: sameEvent}
 		}
 		if k := t.compareWith(r, b.file.IDs); (k > best.kinship || k == best.kinship && hasOrder) && !isTaken[t.id] {
 			best = repetition{eventRow: r, twin: t, kinship: k}
@@ -74,7 +77,8 @@ func (b eventBatch) chooseTwin(r eventRow, twins []twin, isTaken map[[16]byte]bo
 	return best
 }
 
-// nameRepeatedOrders gives the order IDs of the batch's totals to their twins, so that each order counts once. It returns notes on the twins.
+// nameRepeatedOrders gives the order IDs of the batch's totals to their twins, so that each order counts once. The twins also get the
+// new properties of plain rows, because a report with an earlier cutoff reads only the twins. It returns notes on the twins.
 func (b eventBatch) nameRepeatedOrders(ctx context.Context, tx pgx.Tx) (notes []string, err error) {
 	found, err := b.findRepetitions(ctx, tx, tables.IsOrderTotal)
 	if err == nil {
@@ -83,7 +87,14 @@ func (b eventBatch) nameRepeatedOrders(ctx context.Context, tx pgx.Tx) (notes []
 	if err != nil {
 		return nil, fmt.Errorf("compare orders with the stored purchases: %w", err)
 	}
-	return append(notes, warnOfTwins(found)...), nil
+	var asTwins []eventRow
+	for _, r := range found {
+		if r.kinship == sameEvent && !b.file.isVersion(r.event) {
+			asTwins = append(asTwins, r.asTwin())
+		}
+	}
+	added, err := addProperties(ctx, tx, asTwins)
+	return slices.Concat(notes, warnOfTwins(found), added), err
 }
 
 // skipRepeatedRows separates the rows of the batch that xpd has under another event ID, and returns them as voided events, unless an earlier
@@ -108,12 +119,17 @@ func (b eventBatch) skipRepeatedRows(ctx context.Context, tx pgx.Tx) (rest, void
 			voided = append(voided, r.voidRow())
 		}
 		if r.twin.order == "" || isOrderRefund(r.event) { // A row without an order ID must not change the versions of an order.
-			asTwins = append(asTwins, eventRow{id: r.twin.id, unit: r.twin.unit, event: r.event})
+			asTwins = append(asTwins, r.asTwin())
 		}
 	}
 	added, err := addProperties(ctx, tx, asTwins)
 	rest = slices.DeleteFunc(slices.Clone(b.rows), func(r eventRow) bool { return isSkipped[r.id] })
 	return rest, voided, slices.Concat(describeTwins("skipped", found, sameEvent, ""), warnOfTwins(found), notes, added), err
+}
+
+// asTwin returns the row with the keys of its twin.
+func (r repetition) asTwin() eventRow {
+	return eventRow{id: r.twin.id, unit: r.twin.unit, event: r.event}
 }
 
 // voidRow returns the row as a voided event that names its twin.
