@@ -94,6 +94,19 @@ func TestReport_aaTestCoversAllComparisons(t *testing.T) {
 	}
 }
 
+func TestReport_aaTestAfterAWinnerKeepsTheWinner(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	f.startWithBuyers(t, experiment.Definition{}, 100, 400)
+	d := f.stopExperiment(t).Definition
+	d.AA = true
+	_, err := f.ReviseExperiment(t.Context(), d, 0)
+	testkit.NoError(t, err)
+	if r := f.readReport(t); r.Winner != "b" {
+		t.Errorf("the answer is %q", r.Answer)
+	}
+}
+
 func TestReport_aaTestWhileItRuns(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)

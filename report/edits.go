@@ -61,12 +61,12 @@ func isOfRun(v experiment.Version, run *experiment.Run) bool {
 	return v.Run != nil && v.Run.ID == run.ID
 }
 
-// withSettingsOfRun returns e with the significance level that its run started with, and as an A/A test if the run ended as one.
+// withSettingsOfRun returns e with the significance level that its run started with, and as an A/A test only if the run ended as one.
 // An edit of these settings after the stop is meant for the next run.
 func withSettingsOfRun(e experiment.Experiment, versions []experiment.Version) experiment.Experiment {
 	live := slices.DeleteFunc(slices.Clone(versions), func(v experiment.Version) bool { return !isOfRun(v, e.Run) || !v.State.Live() })
 	if len(live) > 0 {
-		e.SignificanceLevel, e.AA = live[0].SignificanceLevel, e.AA || live[len(live)-1].AA
+		e.SignificanceLevel, e.AA = live[0].SignificanceLevel, live[len(live)-1].AA
 	}
 	return e
 }

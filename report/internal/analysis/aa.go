@@ -1,6 +1,7 @@
 package analysis
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -8,36 +9,44 @@ import (
 	"github.com/xpd-platform/xpd/report/content"
 )
 
+// aaComparison is the uncorrected p-value of one pair of treatments on a metric.
+type aaComparison struct {
+	metric string
+	p      float64
+}
+
 // evaluateAATest replaces the verdict of an A/A test. The test compares all pairs of treatments, on all metrics and in all currencies,
 // with a Bonferroni correction. A sound A/A test therefore fails with a probability of at most the significance level.
 func (d *Design) evaluateAATest(r *content.Report) error {
 	r.AATest, r.Winner, r.BeatControl = content.AAOpen, "", nil
-	comparisons, smallest, differing, isTested := 0, 1.0, "", false
+	var all []aaComparison
+	isTested := false
 	for _, m := range r.Metrics {
 		for i, in := range m.Currencies() {
+			name := m.Metric
+			if i > 0 {
+				name += " in " + in.Currency
+			}
 			ps, err := d.compareAllPairs(in)
 			if err != nil {
 				return err
 			}
 			for _, p := range ps {
-				if comparisons++; p < smallest {
-					if smallest, differing = p, m.Metric; i > 0 {
-						differing += " in " + in.Currency
-					}
-				}
+				all = append(all, aaComparison{name, p})
 			}
 			isTested = isTested || slices.ContainsFunc(in.Comparisons(), (*content.Comparison).Decided)
 		}
 	}
+	slices.SortStableFunc(all, func(a, b aaComparison) int { return cmp.Compare(a.p, b.p) })
 	switch {
 	case r.SRM.Mismatch || !isTested:
-	case comparisons > 0 && smallest*float64(comparisons) < r.Alpha:
+	case len(all) > 0 && all[0].p*float64(len(all)) < r.Alpha:
 		r.AATest, r.Answer = content.AAFailed, fmt.Sprintf("The A/A test failed: the treatments are identical, but %s differs significantly between them. "+
-			"Chance alone fails at most %s of A/A tests. Check how events and exposures are sent.", differing, words.Percent(r.Alpha))
+			"Chance alone fails at most %s of A/A tests. Check how events and exposures are sent.", all[0].metric, words.Percent(r.Alpha))
 	default:
 		r.AATest, r.Answer = content.AAPassed, "The A/A test passes so far: no metric differs significantly between the identical treatments"
-		if comparisons > 1 {
-			r.Answer += ", after the correction for " + words.CountNoun(comparisons, "comparison")
+		if len(all) > 1 {
+			r.Answer += ", after the correction for " + words.CountNoun(len(all), "comparison")
 		}
 		r.Answer += "."
 	}

@@ -105,9 +105,8 @@ func (b eventBatch) storePlainEvents(ctx context.Context, tx pgx.Tx, now time.Ti
 	if b.rows, err = anonymizeRefunds(ctx, tx, b.rows); err != nil {
 		return result, err
 	}
-	var voided []eventRow
-	var repeated []string
-	if b.rows, voided, repeated, err = b.skipRepeatedRows(ctx, tx); err != nil {
+	voided, repeated, err := skipRepeatedRows(ctx, tx, &b)
+	if err != nil {
 		return result, err
 	}
 	refundNotes, err := b.describeRepeatedRefunds(ctx, tx)

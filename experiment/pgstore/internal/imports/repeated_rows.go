@@ -97,17 +97,17 @@ func (b eventBatch) nameRepeatedOrders(ctx context.Context, tx pgx.Tx) (notes []
 	return slices.Concat(notes, warnOfTwins(found), added), err
 }
 
-// skipRepeatedRows separates the rows of the batch that xpd has under another event ID, and returns them as voided events, unless an earlier
-// batch has stored those. The twin of a skipped row gets the row's order ID and new properties.
-func (b eventBatch) skipRepeatedRows(ctx context.Context, tx pgx.Tx) (rest, voided []eventRow, notes []string, err error) {
+// skipRepeatedRows removes the rows that xpd has under another event ID from the batch. It returns these rows as voided events, unless an
+// earlier batch has stored those events. The twin of a skipped row gets the row's order ID and new properties.
+func skipRepeatedRows(ctx context.Context, tx pgx.Tx, b *eventBatch) (voided []eventRow, notes []string, err error) {
 	found, err := b.findRepetitions(ctx, tx, func(e *experiment.Event) bool { return !tables.IsOrderTotal(e) })
 	if err == nil {
 		notes, err = nameOrders(ctx, tx, found)
 	}
 	if err != nil {
-		return nil, nil, nil, fmt.Errorf("compare rows with the stored events: %w", err)
+		return nil, nil, fmt.Errorf("compare rows with the stored events: %w", err)
 	} else if len(found) == 0 {
-		return b.rows, nil, nil, nil
+		return nil, nil, nil
 	}
 	var asTwins []eventRow
 	isSkipped := map[experiment.EventID]bool{}
@@ -123,8 +123,8 @@ func (b eventBatch) skipRepeatedRows(ctx context.Context, tx pgx.Tx) (rest, void
 		}
 	}
 	added, err := addProperties(ctx, tx, asTwins)
-	rest = slices.DeleteFunc(slices.Clone(b.rows), func(r eventRow) bool { return isSkipped[r.id] })
-	return rest, voided, slices.Concat(describeTwins("skipped", found, sameEvent, ""), warnOfTwins(found), notes, added), err
+	b.rows = slices.DeleteFunc(slices.Clone(b.rows), func(r eventRow) bool { return isSkipped[r.id] })
+	return voided, slices.Concat(describeTwins("skipped", found, sameEvent, ""), warnOfTwins(found), notes, added), err
 }
 
 // asTwin returns the row with the keys of its twin.
