@@ -171,6 +171,17 @@ func TestEvents_addPropertiesToAnOrderFromTheAPI(t *testing.T) {
 	b.expectQuery(`SELECT coalesce(properties ->> 'u', '') FROM event WHERE value IS NOT NULL`, "ann")
 }
 
+func TestEvents_ownRefundsWithEqualValuesStaySeparate(t *testing.T) {
+	t.Parallel()
+	b := newFixture(t)
+	b.applyFeed(strings.Replace(purchases, "order: o", "order: o, own_refunds: true", 1))
+	load := b.newFeedLoader()
+	for _, number := range []string{"C1", "C2", "C1"} {
+		load(number + ",ann,2026-01-02T10:01:02Z,-3")
+	}
+	b.expectQuery(`SELECT sum(items_total)::text FROM event WHERE type = 'purchase'`, "-600")
+}
+
 func TestEvents_withoutATimeGetANoteIfTheyAreSkipped(t *testing.T) {
 	t.Parallel()
 	b := newFixture(t)

@@ -178,12 +178,16 @@ func (t twin) compareWith(r eventRow, origin experiment.IDOrigin) kinship {
 	e := r.event
 	isPrecise := !e.OccurredAt.Truncate(coarsestStep).Equal(e.OccurredAt)
 	isSameTime := t.at.UnixMicro() == e.OccurredAt.UnixMicro()
+	isSingleRefund := e.Order == "" && valueOrZero(e.ItemsTotal) < 0
+	if isSingleRefund && !hasContentID(e, itemOf(e)) { // A feed with own_refunds derives the ID from the refund's number, and then drops the number.
+		origin = experiment.IDsFromColumn
+	}
 	switch {
 	case differ(t.order, e.Order), differ(t.item, itemOf(e)), !isSameTime && t.at.Nanosecond() != 0 && e.OccurredAt.Nanosecond() != 0:
 		return separateEvents
 	case origin == experiment.IDsFromColumn && t.isOwn && !t.hasContentID && t.order == e.Order && (isDerived(t.id) || !isDerived(r.id)):
 		return separateEvents // The source has given the events different IDs.
-	case e.Order == "" && t.order != "" && valueOrZero(e.ItemsTotal) < 0:
+	case isSingleRefund && t.order != "":
 		return possiblySameEvent // The twin may name an unknown order, and then counts nowhere.
 	case t.hasContentID && isSameTime:
 		return sameEvent
