@@ -174,6 +174,7 @@ func TestEvents_addPropertiesToAnOrderFromTheAPI(t *testing.T) {
 func TestEvents_ownRefundsWithEqualValuesStaySeparate(t *testing.T) {
 	t.Parallel()
 	b := newFixture(t)
+	b.startRunner()
 	b.applyFeed(strings.Replace(purchases, "order: o", "order: o, own_refunds: true", 1))
 	load := b.newFeedLoader()
 	for _, number := range []string{"C1", "C2", "C1"} {

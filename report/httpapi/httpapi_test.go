@@ -156,7 +156,7 @@ func send(t *testing.T, req *http.Request, accept ...string) *httptest.ResponseR
 		Results: []content.VerdictResult{{Treatment: "green"}}, Compared: []string{"green", "blue"}, Evidence: "e",
 		Guardrails: []content.GuardrailVerdict{{Metric: "m", Treatment: "green", Finding: content.Holds}},
 	}
-	full.NewerDataAt = time.Unix(4, 0)
+	full.NewerDataAt, full.AATest = time.Unix(4, 0), content.AAPassed
 	full.VerdictChange = &content.VerdictChange{
 		Occasion: content.OccasionStop, DecidedAt: time.Unix(3, 0), Recorded: fullVerdict, Current: fullVerdict,
 	}
