@@ -1,6 +1,8 @@
 package imports
 
 import (
+	"bytes"
+	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -22,19 +24,20 @@ const coarsestStep = 15 * time.Minute
 const twinProperty = "repeats_event"
 
 // readMomentsSQL returns the events that the units $1, or IDs that were merged with them, have in the seconds $2. The first column is a zero-based
-// index into these arrays. $3 lists the units that have merged IDs.
+// index into these arrays.
 const readMomentsSQL = `
+WITH batch AS (SELECT * FROM unnest($1::uuid[], $2::timestamptz[]) WITH ORDINALITY batch (unit_key, occurred_at, i))
 SELECT i - 1, e.id, e.unit_key, e.type, e.occurred_at, e.value, e.items_total, e.discounts, coalesce(e.currency::text, ''), coalesce(e.order_id, ''),
 	CASE WHEN jsonb_typeof(e.properties -> 'item') = 'string' THEN e.properties ->> 'item' ELSE '' END,
 	CASE WHEN e.type LIKE '(%' THEN coalesce(e.properties ->> '` + twinProperty + `', '') ELSE '' END
 FROM (
-	SELECT * FROM unnest($1::uuid[], $2::timestamptz[]) WITH ORDINALITY batch (unit_key, occurred_at, i)
+	TABLE batch
 	UNION ALL
-	SELECT other.unit_key, batch.occurred_at, i FROM unnest($1::uuid[], $2::timestamptz[]) WITH ORDINALITY batch (unit_key, occurred_at, i)
+	SELECT other.unit_key, batch.occurred_at, i FROM batch
 	CROSS JOIN LATERAL (
 		SELECT other.unit_key FROM alias own JOIN alias other USING (person) WHERE own.unit_key = batch.unit_key AND other.unit_key <> own.unit_key OFFSET 0
 	) other
-	WHERE batch.unit_key = ANY ($3::uuid[])
+	WHERE EXISTS (SELECT FROM alias)
 ) moment
 CROSS JOIN LATERAL (
 	SELECT * FROM event e
@@ -114,18 +117,13 @@ type storedTwins struct {
 
 // readTwins returns the stored events at the moments of rows, apart from the events whose IDs are in batch.
 func readTwins(ctx context.Context, tx pgx.Tx, rows, batch []eventRow) (twins storedTwins, err error) {
-	var samples []eventRow // one row for each moment
-	var units [][16]byte
-	var times []time.Time
-	isListed := make(map[moment]bool, len(rows))
-	for _, r := range rows {
-		if m := momentOf(r); !isListed[m] {
-			isListed[m], samples, units, times = true, append(samples, r), append(units, r.unit), append(times, time.Unix(m.at, 0))
-		}
-	}
-	var merged [][16]byte
-	if err := tx.QueryRow(ctx, `SELECT ARRAY(SELECT unit_key FROM alias WHERE unit_key = ANY ($1::uuid[]))`, units).Scan(&merged); err != nil {
-		return twins, err
+	samples := slices.SortedFunc(slices.Values(rows), func(a, b eventRow) int { // in the order of the index
+		return cmp.Or(bytes.Compare(a.unit[:], b.unit[:]), a.event.OccurredAt.Compare(b.event.OccurredAt))
+	})
+	samples = slices.CompactFunc(samples, func(a, b eventRow) bool { return momentOf(a) == momentOf(b) })
+	units, times := make([][16]byte, len(samples)), make([]time.Time, len(samples))
+	for i, r := range samples {
+		units[i], times[i] = r.unit, time.Unix(momentOf(r).at, 0)
 	}
 	isInBatch := make(map[experiment.EventID]bool, len(batch))
 	for _, r := range batch {
@@ -136,7 +134,7 @@ func readTwins(ctx context.Context, tx pgx.Tx, rows, batch []eventRow) (twins st
 	var id, unit [16]byte
 	var e experiment.Event
 	var item, repeats string
-	found, _ := tx.Query(ctx, readMomentsSQL, units, times, merged) //nolint:rowserrcheck // ForEachRow returns the errors.
+	found, _ := tx.Query(ctx, readMomentsSQL, units, times) //nolint:rowserrcheck // ForEachRow returns the errors.
 	columns := []any{&i, &id, &unit, &e.Type, &e.OccurredAt, &e.Value, &e.ItemsTotal, &e.Discounts, &e.Currency, &e.Order, &item, &repeats}
 	_, err = pgx.ForEachRow(found, columns, func() error {
 		r := samples[i]
