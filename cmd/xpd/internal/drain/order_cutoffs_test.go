@@ -107,13 +107,13 @@ func TestOrders_fromSeveralPathsAtTheStop(t *testing.T) {
 			s.loadFile(purchase("2", 1000, placed.Add(time.Minute)))
 		}, func(*shop) {}, "map[2:[1 700]]"},
 		"a purchase and a refund under a merged ID follow their order": {func(s *shop) {
-			s.signInGuest("1")
+			s.signInGuest()
 			s.record(uuid.New(), purchase("guest", 1000, time.Time{}))
 			s.record(uuid.New(), refund("guest"))
 			s.loadFile(purchase("1", 1000, placed), purchase("2", 1000, placed.Add(time.Minute)))
 		}, func(*shop) {}, "map[2:[1 700]]"},
 		"a purchase and a refund under a merged ID arrive after the move": {func(s *shop) {
-			s.signInGuest("1")
+			s.signInGuest()
 			s.loadFile(purchase("1", 1000, placed), purchase("2", 1000, placed.Add(time.Minute)))
 			s.record(uuid.New(), purchase("guest", 1000, time.Time{}))
 			s.record(uuid.New(), refund("guest"))
@@ -123,7 +123,7 @@ func TestOrders_fromSeveralPathsAtTheStop(t *testing.T) {
 				e := purchase(buyer, 1000, time.Time{})
 				e.Order = ""
 				s.loadFile(e)
-				s.signInGuest("1")
+				s.signInGuest()
 			}
 		}, func(*shop) {}, "map[1:[1 1000]]"},
 		"a refund is loaded again under the pseudonym of an erased buyer": {func(s *shop) {
@@ -133,7 +133,7 @@ func TestOrders_fromSeveralPathsAtTheStop(t *testing.T) {
 		}, func(*shop) {}, "map[1:[1 700]]"},
 		"a refund is loaded again after a sign-in": {func(s *shop) {
 			s.loadFile(purchase("guest", 1000, time.Time{}), refund("guest"))
-			s.signInGuest("1")
+			s.signInGuest()
 			s.loadFile(purchase("1", 1000, time.Time{}), refund("1"))
 		}, func(*shop) {}, "map[1:[1 700]]"},
 	} {
@@ -200,10 +200,10 @@ func TestOrders_keepPropertiesAndHistoryWhenTheyMove(t *testing.T) {
 // newRowID returns an event ID like those of a file's rows.
 func newRowID() experiment.EventID { return experiment.EventID(uuid.NewSHA1(uuid.New(), nil)) }
 
-// signInGuest merges the ID guest with an account.
-func (s *shop) signInGuest(account string) {
+// signInGuest merges the ID guest with the user 1.
+func (s *shop) signInGuest() {
 	s.t.Helper()
-	testkit.NoError(s.t, s.server.Store.Alias(s.t.Context(), user("guest"), user(account)))
+	testkit.NoError(s.t, s.server.Store.Alias(s.t.Context(), user("guest"), user("1")))
 }
 
 // record stores an event as the events API does.
