@@ -55,6 +55,8 @@ func (r Row) ID() uuid.UUID {
 	return uuid.NewSHA1(uuid.MustParse(namespace), name)
 }
 
+// The following formats are part of every stored ID, and so are not shared with code that formats values for display.
+
 func formatTime(t time.Time) string {
 	if t.IsZero() {
 		return ""

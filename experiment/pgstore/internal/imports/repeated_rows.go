@@ -23,7 +23,7 @@ type repetition struct {
 	eventRow
 
 	twin    twin
-	kinship kinship
+	match   matchLevel
 	isKnown bool // an earlier batch has skipped the row
 }
 
@@ -35,10 +35,10 @@ func (b eventBatch) findRepetitions(ctx context.Context, tx pgx.Tx, isSelected f
 		return nil, nil
 	}
 	twins, err := readTwins(ctx, tx, rows, b.rows)
-	if err != nil || len(twins.byLikeness) == 0 {
+	if err != nil || len(twins.byKey) == 0 {
 		return nil, err
 	}
-	rows = slices.DeleteFunc(rows, func(r eventRow) bool { return twins.byLikeness[newLikeness(momentOf(r), r.event)] == nil })
+	rows = slices.DeleteFunc(rows, func(r eventRow) bool { return twins.byKey[newMatchKey(momentOf(r), r.event)] == nil })
 	isTaken, err := findStoredKeys(ctx, tx, `SELECT id FROM event WHERE id = ANY ($1::uuid[])`, idsOfEvents(rows))
 	if err != nil {
 		return nil, err
@@ -48,19 +48,19 @@ func (b eventBatch) findRepetitions(ctx context.Context, tx pgx.Tx, isSelected f
 	}
 	var found []repetition
 	for _, r := range rows {
-		alike := twins.byLikeness[newLikeness(momentOf(r), r.event)]
+		alike := twins.byKey[newMatchKey(momentOf(r), r.event)]
 		if isTaken[r.id] {
 			if i := slices.IndexFunc(alike, func(t twin) bool { return t.id == twins.ofSkipped[r.id] }); i >= 0 {
 				found = append(found, repetition{r, alike[i], sameEvent, true})
 			}
-		} else if best := b.chooseTwin(r, alike, isTaken); best.kinship != separateEvents {
+		} else if best := b.chooseTwin(r, alike, isTaken); best.match != separateEvents {
 			found, isTaken[best.twin.id] = append(found, best), true
 		}
 	}
 	return found, nil
 }
 
-// chooseTwin prefers a twin that has the row's order ID, and then the closest kinship.
+// chooseTwin prefers a twin that has the row's order ID, and then the most certain match.
 func (b eventBatch) chooseTwin(r eventRow, twins []twin, isTaken map[[16]byte]bool) (best repetition) {
 	for _, t := range twins {
 		hasOrder := t.order != "" && t.order == r.event.Order
@@ -68,10 +68,10 @@ func (b eventBatch) chooseTwin(r eventRow, twins []twin, isTaken map[[16]byte]bo
 			if isDerived(t.id) {
 				return repetition{}
 			}
-			return repetition{eventRow: r, twin: t, kinship: sameEvent}
+			return repetition{eventRow: r, twin: t, match: sameEvent}
 		}
-		if k := t.compareWith(r, b.file.IDs); (k > best.kinship || k == best.kinship && hasOrder) && !isTaken[t.id] {
-			best = repetition{eventRow: r, twin: t, kinship: k}
+		if k := t.compareWith(r, b.file.IDs); (k > best.match || k == best.match && hasOrder) && !isTaken[t.id] {
+			best = repetition{eventRow: r, twin: t, match: k}
 		}
 	}
 	return best
@@ -89,7 +89,7 @@ func (b eventBatch) nameRepeatedOrders(ctx context.Context, tx pgx.Tx) (notes []
 	}
 	var asTwins []eventRow
 	for _, r := range found {
-		if r.kinship == sameEvent && !b.file.isVersion(r.event) {
+		if r.match == sameEvent && !b.file.isVersion(r.event) {
 			asTwins = append(asTwins, r.asTwin())
 		}
 	}
@@ -112,7 +112,7 @@ func skipRepeatedRows(ctx context.Context, tx pgx.Tx, b *eventBatch) (voided []e
 	var asTwins []eventRow
 	isSkipped := map[experiment.EventID]bool{}
 	for _, r := range found {
-		if r.kinship != sameEvent {
+		if r.match != sameEvent {
 			continue
 		}
 		if isSkipped[r.id] = true; !r.isKnown {
@@ -148,7 +148,7 @@ func nameOrders(ctx context.Context, tx pgx.Tx, found []repetition) (notes []str
 	var ids [][16]byte
 	var orders []string
 	for _, r := range found {
-		if r.kinship == sameEvent && r.twin.order == "" && r.event.Order != "" {
+		if r.match == sameEvent && r.twin.order == "" && r.event.Order != "" {
 			ids, orders = append(ids, r.twin.id), append(orders, r.event.Order)
 		}
 	}
@@ -164,8 +164,8 @@ func warnOfTwins(found []repetition) []string {
 		"and load a source with the same columns and the original user IDs every time")
 }
 
-func describeTwins(verb string, found []repetition, k kinship, advice string) []string {
-	found = slices.DeleteFunc(slices.Clone(found), func(r repetition) bool { return r.kinship != k })
+func describeTwins(verb string, found []repetition, k matchLevel, advice string) []string {
+	found = slices.DeleteFunc(slices.Clone(found), func(r repetition) bool { return r.match != k })
 	if len(found) == 0 {
 		return nil
 	}

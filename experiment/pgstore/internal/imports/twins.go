@@ -53,8 +53,8 @@ type moment struct {
 
 func momentOf(r eventRow) moment { return moment{r.unit, r.event.OccurredAt.Unix()} }
 
-// likeness has the fields that a row shares with its twins.
-type likeness struct {
+// matchKey has the fields that a row shares with its twins.
+type matchKey struct {
 	moment
 
 	eventType, currency   string
@@ -63,8 +63,8 @@ type likeness struct {
 	itemsTotal, discounts int64
 }
 
-func newLikeness(m moment, e *experiment.Event) likeness {
-	l := likeness{moment: m, eventType: e.Type, currency: e.Currency, itemsTotal: valueOrZero(e.ItemsTotal), discounts: valueOrZero(e.Discounts)}
+func newMatchKey(m moment, e *experiment.Event) matchKey {
+	l := matchKey{moment: m, eventType: e.Type, currency: e.Currency, itemsTotal: valueOrZero(e.ItemsTotal), discounts: valueOrZero(e.Discounts)}
 	if e.Value != nil && e.ItemsTotal == nil { // Files give purchases no value.
 		l.hasValue, l.value = true, *e.Value
 	}
@@ -110,9 +110,9 @@ func itemOf(e *experiment.Event) string {
 
 // storedTwins describes the stored events at the moments of some rows.
 type storedTwins struct {
-	byLikeness map[likeness][]twin
-	ofSkipped  map[experiment.EventID]experiment.EventID // the twin of each row that an earlier batch has skipped
-	isClaimed  map[experiment.EventID]bool               // the twin stands for a row that has an event ID from its source
+	byKey     map[matchKey][]twin
+	ofSkipped map[experiment.EventID]experiment.EventID // the twin of each row that an earlier batch has skipped
+	isClaimed map[experiment.EventID]bool               // the twin stands for a row that has an event ID from its source
 }
 
 // readTwins returns the stored events at the moments of rows, apart from the events whose IDs are in batch.
@@ -129,7 +129,7 @@ func readTwins(ctx context.Context, tx pgx.Tx, rows, batch []eventRow) (twins st
 	for _, r := range batch {
 		isInBatch[r.id] = true
 	}
-	twins = storedTwins{map[likeness][]twin{}, map[experiment.EventID]experiment.EventID{}, map[experiment.EventID]bool{}}
+	twins = storedTwins{map[matchKey][]twin{}, map[experiment.EventID]experiment.EventID{}, map[experiment.EventID]bool{}}
 	var i int
 	var id, unit [16]byte
 	var e experiment.Event
@@ -145,8 +145,8 @@ func readTwins(ctx context.Context, tx pgx.Tx, rows, batch []eventRow) (twins st
 		} else if !isInBatch[id] {
 			t := twin{id: id, unit: unit, at: e.OccurredAt, order: e.Order, item: item, isOwn: r.unit == unit && !r.isAnonymous}
 			t.hasContentID = t.isOwn && isDerived(id) && hasContentID(&e, item)
-			key := newLikeness(momentOf(r), &e)
-			twins.byLikeness[key] = append(twins.byLikeness[key], t)
+			key := newMatchKey(momentOf(r), &e)
+			twins.byKey[key] = append(twins.byKey[key], t)
 		}
 		return nil
 	})
@@ -161,23 +161,23 @@ func parseTwinID(text string) (experiment.EventID, bool) {
 	return id, err == nil
 }
 
-// kinship says whether a row and a twin are the same event.
-type kinship int
+// matchLevel says whether a row and a twin are the same event.
+type matchLevel int
 
 const (
-	separateEvents kinship = iota
+	separateEvents matchLevel = iota
 	possiblySameEvent
 	sameEvent
 )
 
-// compareWith returns the kinship of the twin with a row whose event ID has the given origin.
-func (t twin) compareWith(r eventRow, origin experiment.IDOrigin) kinship {
+// compareWith returns how well the twin matches a row whose event ID has the given origin.
+func (t twin) compareWith(r eventRow, origin experiment.IDOrigin) matchLevel {
 	differ := func(a, b string) bool { return a != "" && b != "" && a != b }
 	e := r.event
 	isPrecise := !e.OccurredAt.Truncate(coarsestStep).Equal(e.OccurredAt)
 	isSameTime := t.at.UnixMicro() == e.OccurredAt.UnixMicro()
-	isSingleRefund := e.Order == "" && valueOrZero(e.ItemsTotal) < 0
-	if isSingleRefund && !hasContentID(e, itemOf(e)) { // A feed with own_refunds derives the ID from the refund's number, and then drops the number.
+	isRefundWithoutOrder := e.Order == "" && valueOrZero(e.ItemsTotal) < 0
+	if isRefundWithoutOrder && !hasContentID(e, itemOf(e)) { // A feed with own_refunds derives the ID from the refund's number, and then drops the number.
 		origin = experiment.IDsFromColumn
 	}
 	switch {
@@ -185,7 +185,7 @@ func (t twin) compareWith(r eventRow, origin experiment.IDOrigin) kinship {
 		return separateEvents
 	case origin == experiment.IDsFromColumn && t.isOwn && !t.hasContentID && t.order == e.Order && (isDerived(t.id) || !isDerived(r.id)):
 		return separateEvents // The source has given the events different IDs.
-	case isSingleRefund && t.order != "":
+	case isRefundWithoutOrder && t.order != "":
 		return possiblySameEvent // The twin may name an unknown order, and then counts nowhere.
 	case t.hasContentID && isSameTime:
 		return sameEvent
