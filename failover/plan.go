@@ -163,7 +163,7 @@ func (d *planner) simulateFailover() string {
 	if !lost {
 		id := d.s.Primary.Node
 		assumption = explain.Lost{Node: id}.String()
-		d.v = d.v.withUnreachableNode(id, d.p)
+		d.v = d.v.withConfirmedPositions(id, d.p).withUnreachableNode(id, d.p)
 		f = primaryLoss{reason: assumption}
 	}
 	d.v.PhaseSince = d.v.Now
@@ -319,6 +319,23 @@ func refusalReason(err error) string {
 		return refused.Reason
 	}
 	return ""
+}
+
+// withConfirmedPositions returns v with each standby at least at the position that the standby has confirmed to the primary id. A standby's
+// own report can be older than the primary's, and can even precede the barrier commit that set State.Floor.
+func (v View) withConfirmedPositions(id pgcluster.NodeID, p Policy) View {
+	primary, ok := v.report(id, p)
+	if !ok {
+		return v
+	}
+	v.Reports = maps.Clone(v.Reports)
+	for _, s := range primary.Senders {
+		if o := v.Reports[s.Node]; s.Streaming && isPositionedStandby(o.Report) && o.Report.Position.LSN < s.Flushed {
+			o.Report.Position, o.Report.Lineage = pgcluster.Position{Timeline: primary.Lineage.Current(), LSN: s.Flushed}, primary.Lineage
+			v.Reports[s.Node] = o
+		}
+	}
+	return v
 }
 
 // withUnreachableNode returns v as it would be after Policy.Silence in which no node had contact with node id.

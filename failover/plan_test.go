@@ -65,6 +65,15 @@ func TestPlanFailover(t *testing.T) {
 			},
 		},
 		{
+			name:  "the standbys reported before they flushed the barrier",
+			state: steadyStateWith(func(s *failover.State) { s.Floor.LSN = 100 }),
+			view:  newView(primary(), standby("n2", atLSN(90)), standby("n3", atLSN(90))),
+			want: []string{
+				`failover e2 n1 -> "n2" sync ANY 1 (n3)`, "supposed: n1 fails together with its host", "recruits: [n2 n3]",
+				"n1: primary, -", "n2: chosen, tied with n3, and first by name", "n3: possible, n2 is better: tied with n3, and first by name",
+			},
+		},
+		{
 			name: "somebody else is asked for", state: steadyState(), to: "n2",
 			view: newView(primary(atLSN(108)), standby("n2", atLSN(100)), standby("n3", atLSN(104))),
 			want: []string{
