@@ -84,6 +84,9 @@ func (r *reading) buildReport(ctx context.Context, e experiment.Experiment, isFr
 		if !e.Run.StoppedAt.IsZero() {
 			out.StoppedAt = &e.Run.StoppedAt
 		}
+		if e, err = withoutLaterTreatments(ctx, v, e, versions); err != nil {
+			return err
+		}
 		var req reportRequest
 		if req, pace, err = r.prepareRequest(ctx, v, e, settings); err != nil {
 			return err

@@ -9,6 +9,7 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/internal/words"
 	"github.com/xpd-platform/xpd/report/internal/analysis"
+	"github.com/xpd-platform/xpd/report/internal/eventsql"
 )
 
 // targetHistory is an optional interface of Past, the version history. TargetEdits returns the versions of domains and audience segments
@@ -61,11 +62,29 @@ func isOfRun(v experiment.Version, run *experiment.Run) bool {
 	return v.Run != nil && v.Run.ID == run.ID
 }
 
+func listLiveVersions(run *experiment.Run, versions []experiment.Version) []experiment.Version {
+	return slices.DeleteFunc(slices.Clone(versions), func(v experiment.Version) bool { return !isOfRun(v, run) || !v.State.Live() })
+}
+
+// withoutLaterTreatments returns e without the treatments that were added after the stop, unless an import has given them units of the run.
+func withoutLaterTreatments(ctx context.Context, v eventsql.View, e experiment.Experiment, versions []experiment.Version) (experiment.Experiment, error) {
+	live := listLiveVersions(e.Run, versions)
+	if len(live) == 0 || len(live[len(live)-1].Treatments) >= len(e.Treatments) {
+		return e, nil
+	}
+	var used int
+	if err := v.Tx.QueryRow(ctx, `SELECT coalesce(max(treatment) + 1, 0) FROM assignment WHERE run_id = $1`, e.Run.ID).Scan(&used); err != nil {
+		return e, fmt.Errorf("find the treatments that have units: %w", err)
+	}
+	control := slices.IndexFunc(e.Treatments, func(t experiment.Treatment) bool { return t.Control })
+	e.Treatments = e.Treatments[:min(len(e.Treatments), max(used, control+1, len(live[len(live)-1].Treatments)))]
+	return e, nil
+}
+
 // withSettingsOfRun returns e with the significance level that its run started with, and as an A/A test only if the run ended as one.
 // An edit of these settings after the stop is meant for the next run.
 func withSettingsOfRun(e experiment.Experiment, versions []experiment.Version) experiment.Experiment {
-	live := slices.DeleteFunc(slices.Clone(versions), func(v experiment.Version) bool { return !isOfRun(v, e.Run) || !v.State.Live() })
-	if len(live) > 0 {
+	if live := listLiveVersions(e.Run, versions); len(live) > 0 {
 		e.SignificanceLevel, e.AA = live[0].SignificanceLevel, live[len(live)-1].AA
 	}
 	return e

@@ -74,6 +74,9 @@ func (r *reading) buildHistory(ctx context.Context, e experiment.Experiment, q c
 		if err != nil {
 			return err
 		}
+		if e, err = withoutLaterTreatments(ctx, v, e, versions); err != nil {
+			return err
+		}
 		s, history := eventsql.NewScope(v, *e.Run, q.Settings, r.now), analysis.History{Metrics: metrics}
 		if history.Missing, err = covered.gaps.FindMissing(ctx, s, e, q.Settings); err != nil {
 			return err

@@ -88,6 +88,7 @@ type importTarget struct {
 	UnitType  string
 	RunID     *int32     // nil if the experiment has not run yet
 	StartedAt *time.Time // the start of the run
+	StoppedAt *time.Time // the stop of the run; nil while the run continues
 }
 
 func (im *assignmentImport) result() experiment.ImportResult {
@@ -132,7 +133,9 @@ func (im *assignmentImport) run(ctx context.Context, tx pgx.Tx) error {
 }
 
 const importTargetSQL = `
-SELECT e.id, e.state, e.version, e.layer_id, l.unit_type, e.run_id, r.started_at
+SELECT e.id, e.state, e.version, e.layer_id, l.unit_type, e.run_id, r.started_at, (
+    SELECT min(v.at) FROM experiment_version v WHERE v.experiment_id = e.id AND v.state = 'stopped' AND v.at >= r.started_at
+)
 FROM experiment e
 JOIN layer l ON l.id = e.layer_id
 LEFT JOIN run r ON r.id = e.run_id
@@ -313,10 +316,12 @@ ORDER BY a.unit_key
 ON CONFLICT DO NOTHING`
 
 	// importConflictsSQL returns the staged rows that differ from the stored treatment. It is a separate statement, so that it sees the stored rows.
+	// $3 is the default time.
 	importConflictsSQL = `
-SELECT i.row, t.key
+SELECT i.row, t.key || CASE WHEN nullif(i.assigned_at, $3) < nullif(a.assigned_at, $3)
+    THEN ' from a later row, which --conflicting takes for the first treatment; a log must be sorted by time, oldest first' ELSE '' END
 FROM import_assignment i
-CROSS JOIN LATERAL (SELECT treatment FROM assignment WHERE unit_key = i.unit_key AND run_id = $1 LIMIT 1) a
+CROSS JOIN LATERAL (SELECT treatment, assigned_at FROM assignment WHERE unit_key = i.unit_key AND run_id = $1 LIMIT 1) a
 JOIN treatment t ON t.experiment_id = $2 AND t.no = a.treatment
 WHERE a.treatment <> i.treatment`
 )
@@ -382,7 +387,7 @@ func (im *assignmentImport) reconcileWithStored(ctx context.Context, tx pgx.Tx) 
 		}
 	}
 	before := len(im.rejected)
-	rows, err := tx.Query(ctx, importConflictsSQL, runID, im.target.ID)
+	rows, err := tx.Query(ctx, importConflictsSQL, runID, im.target.ID, defaultTime)
 	if err != nil {
 		return fmt.Errorf("check for conflicting assignments: %w", err)
 	}

@@ -18,14 +18,17 @@ ORDER BY unit_key
 ON CONFLICT DO NOTHING`
 
 // storeConflicts records the units whose imported treatment differs from their stored treatment. Reports
-// exclude these units, because their behavior cannot be attributed to either treatment.
+// exclude these units, because their behavior cannot be attributed to either treatment. A row from after the stop
+// says nothing about the run.
 func (im *assignmentImport) storeConflicts(ctx context.Context, tx pgx.Tx, conflicts []experiment.Rejection) error {
-	if len(conflicts) == 0 {
-		return nil
+	var units [][16]byte
+	for _, c := range conflicts {
+		if row, stop := im.Rows[c.Row], im.target.StoppedAt; stop == nil || !row.At.After(*stop) {
+			units = append(units, row.Unit.Key())
+		}
 	}
-	units := make([][16]byte, len(conflicts))
-	for i, c := range conflicts {
-		units[i] = im.Rows[c.Row].Unit.Key()
+	if len(units) == 0 {
+		return nil
 	}
 	if _, err := tx.Exec(ctx, insertConflictsSQL, *im.target.RunID, units, im.now); err != nil {
 		return fmt.Errorf("record conflicting assignments: %w", err)
@@ -75,7 +78,7 @@ USING (
 WHERE person.unit_key = i.unit_key
 RETURNING i.row, person.had`
 
-	// excludeMergedSQL excludes an ID from reports if its merged identity has a treatment other than the imported treatment.
+	// excludeMergedSQL excludes an ID from reports if its merged identity has a treatment other than the imported treatment, before the stop $3.
 	excludeMergedSQL = `
 INSERT INTO assignment_conflict (run_id, unit_key, imported_at)
 SELECT DISTINCT $1::integer, i.unit_key, $2::timestamptz
@@ -83,13 +86,13 @@ FROM import_assignment i
 JOIN alias m ON m.unit_key = i.unit_key
 JOIN alias o ON o.person = m.person
 CROSS JOIN LATERAL (SELECT treatment FROM assignment WHERE unit_key = o.unit_key AND run_id = $1 LIMIT 1) a
-WHERE a.treatment <> i.treatment
+WHERE a.treatment <> i.treatment AND (i.assigned_at > $3::timestamptz) IS NOT TRUE
 ORDER BY i.unit_key
 ON CONFLICT DO NOTHING`
 )
 
 func (im *assignmentImport) excludeMerged(ctx context.Context, tx pgx.Tx) error {
-	if _, err := tx.Exec(ctx, excludeMergedSQL, *im.target.RunID, im.now); err != nil {
+	if _, err := tx.Exec(ctx, excludeMergedSQL, *im.target.RunID, im.now, im.target.StoppedAt); err != nil {
 		return fmt.Errorf("cannot record conflicting assignments of merged IDs: %w", err)
 	}
 	return nil
