@@ -114,6 +114,7 @@ func (s sqlStory) queryEvents() {
 		s.log.checkGolden(s.t, "history_"+m.Key)
 	}
 	s.reportLateHistory()
+	s.reportLaterChanges()
 	s.e.Metrics = metricVariants()[:1]
 	s.checkReportSQL("report_by_segment", report.Settings{By: "device"})
 	s.e.KeepAttributes = []string{"device"}
@@ -163,6 +164,18 @@ func (s sqlStory) reportLateHistory() {
 	s.f.importEvents(s.t, changedAt(newOrder("blue1", "old", s.at.AddDate(0, 0, -2), 100), s.at.Add(time.Hour)))
 	s.checkReportSQL("report_late_history", report.Settings{})
 	testkit.Must(s.f.pool.Exec(s.t.Context(), `DELETE FROM event WHERE order_id = 'old'`))(s.t)
+}
+
+// reportLaterChanges reports on a run with the row of a file, and on a treatment that the run's versions lack.
+func (s sqlStory) reportLaterChanges() {
+	row, treatments := newOrder("blue1", "imported", s.at, 100), s.e.Treatments
+	row.ID = experiment.EventID(uuid.NewSHA1(uuid.Nil, nil))
+	testkit.Must(s.f.ImportEvents(s.t.Context(), []experiment.Event{row}))(s.t)
+	s.e.Treatments = append(slices.Clone(treatments), experiment.Treatment{Key: "red", Weight: 1})
+	s.reporter = testkit.Must(report.New(report.Options{DB: s.db, Experiments: s, Past: s.f.Store, Now: time.Now}))(s.t)
+	s.checkReportSQL("report_later_changes", report.Settings{})
+	s.e.Treatments = treatments
+	testkit.Must(s.f.pool.Exec(s.t.Context(), `DELETE FROM event WHERE order_id = 'imported'`))(s.t)
 }
 
 // reportLargeBreakdown reports on an attribute with so many values and units that the checks take samples.

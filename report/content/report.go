@@ -31,6 +31,8 @@ type Report struct {
 	DoubtfulConditions []DoubtfulCondition `json:"doubtful_conditions,omitempty"`
 	// The event types of the metrics that mostly name another unit type than the experiment's.
 	OtherUnitTypes []OtherUnitType `json:"other_unit_types,omitempty"`
+	// SuspectedDuplicates lists the event types whose imported events seem to repeat events from another source.
+	SuspectedDuplicates []SuspectedDuplicates `json:"suspected_duplicates,omitempty"`
 	// Set in a holdout report, whose two groups appear as treatments and whose time range appears as the run.
 	Domain      string           `json:"domain,omitempty"`
 	State       experiment.State `json:"state"`

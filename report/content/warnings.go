@@ -105,7 +105,7 @@ func (m Metric) unsignedParts() (parts []string) {
 	return parts
 }
 
-// UncountedEventWarnings describes MissingHistory, LateHistory, IgnoredCorrections, DoubtfulConditions and OtherUnitTypes.
+// UncountedEventWarnings describes MissingHistory, LateHistory, IgnoredCorrections, DoubtfulConditions, OtherUnitTypes and SuspectedDuplicates.
 func (r Report) UncountedEventWarnings() (warnings []string) {
 	if r.MissingHistory != nil {
 		warnings = append(warnings, "The adjustment for behavior before exposure lacks some events, so the effects can differ from the run's final result: "+
@@ -118,6 +118,9 @@ func (r Report) UncountedEventWarnings() (warnings []string) {
 	warnings = append(warnings, r.doubtfulConditionWarnings()...)
 	for _, o := range r.OtherUnitTypes {
 		warnings = append(warnings, o.warning())
+	}
+	for _, d := range r.SuspectedDuplicates {
+		warnings = append(warnings, d.warnings()...)
 	}
 	return warnings
 }

@@ -8,12 +8,14 @@ import (
 	"github.com/xpd-platform/xpd/report/content"
 )
 
-// Uncounted describes the events that an experiment's metrics cannot use. A final result stores its JSON form.
+// Uncounted describes the events that an experiment's metrics cannot use, or may count twice. A final result stores its JSON form.
 type Uncounted struct {
 	LateHistory        *content.LateHistory        `json:"late_history,omitempty"`
 	IgnoredCorrections []content.IgnoredCorrection `json:"ignored_corrections,omitempty"`
 	DoubtfulConditions []content.DoubtfulCondition `json:"doubtful_conditions,omitempty"`
 	OtherUnitTypes     []content.OtherUnitType     `json:"other_unit_types,omitempty"`
+
+	SuspectedDuplicates []content.SuspectedDuplicates `json:"suspected_duplicates,omitempty"`
 }
 
 // FindUncounted examines the events for the metrics of e.
@@ -27,6 +29,9 @@ func (s Scope) FindUncounted(ctx context.Context, e experiment.Experiment, first
 	if u.DoubtfulConditions, err = s.FindDoubtfulConditions(ctx, e); err != nil {
 		return u, err
 	}
+	if u.SuspectedDuplicates, err = s.FindSuspectedDuplicates(ctx, e, firstExposure); err != nil {
+		return u, err
+	}
 	u.OtherUnitTypes, err = s.FindOtherUnitTypes(ctx, e, firstExposure)
 	return u, err
 }
@@ -34,4 +39,5 @@ func (s Scope) FindUncounted(ctx context.Context, e experiment.Experiment, first
 // CopyTo sets the fields of the same names in a report.
 func (u Uncounted) CopyTo(r *content.Report) {
 	r.LateHistory, r.IgnoredCorrections, r.DoubtfulConditions, r.OtherUnitTypes = u.LateHistory, u.IgnoredCorrections, u.DoubtfulConditions, u.OtherUnitTypes
+	r.SuspectedDuplicates = u.SuspectedDuplicates
 }

@@ -44,17 +44,22 @@ func (s Scope) ListUnitTypes(ctx context.Context, eventType string, from, to tim
 	return unitTypes, err
 }
 
-// FindOtherUnitTypes returns the event types of e's metrics whose events since a time mostly name another unit type than e. An application that
-// sends each event for a user and for a company has equally many of both, so the other type must have more than twice as many events.
-func (s Scope) FindOtherUnitTypes(ctx context.Context, e experiment.Experiment, since time.Time) (found []content.OtherUnitType, err error) {
-	var types []string
+// listEventTypes returns the event types that e's metrics read, in alphabetical order.
+func listEventTypes(e experiment.Experiment) (types []string) {
 	for _, m := range analysis.MetricsOf(e) {
 		if types = append(types, m.Event, m.Per); m.Steps != nil {
 			types = append(types, *m.Steps...)
 		}
 	}
+	return slices.Compact(slices.Sorted(slices.Values(types)))
+}
+
+// FindOtherUnitTypes returns the event types of e's metrics whose events since a time mostly name another unit type than e. An application that
+// sends each event for a user and for a company has equally many of both, so the other type must have more than twice as many events.
+func (s Scope) FindOtherUnitTypes(ctx context.Context, e experiment.Experiment, since time.Time) (found []content.OtherUnitType, err error) {
+	types := listEventTypes(e)
 	counts, err := s.countUnitTypes(ctx, types, since, s.Horizon)
-	for _, eventType := range slices.Compact(slices.Sorted(slices.Values(types))) {
+	for _, eventType := range types {
 		var own, all int64
 		var most unitTypeCount
 		for _, c := range counts {

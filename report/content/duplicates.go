@@ -1,0 +1,31 @@
+package content
+
+import (
+	"fmt"
+
+	"github.com/xpd-platform/xpd/internal/words"
+)
+
+// SuspectedDuplicates says that files have stored events which xpd also seems to have from another source. The counts describe a sample of
+// the exposed units.
+//
+//openapi:inline
+type SuspectedDuplicates struct {
+	Event      string `json:"event"`
+	Events     int64  `json:"events,omitempty"`      // The imported events that resemble another event of their user.
+	OtherBuyer int64  `json:"other_buyer,omitempty"` // The orders from the API that a file has under another buyer.
+	Units      int64  `json:"units"`                 // The size of the sample.
+}
+
+func (d SuspectedDuplicates) warnings() (out []string) {
+	sample := "In a sample of " + words.CountNoun(d.Units, "unit")
+	if d.Events > 0 {
+		out = append(out, fmt.Sprintf("%s, xpd seems to have %s of the type %q from both a file and another source. Metrics count such an event twice. "+
+			"Load the file again, which voids the copies that xpd can identify, and void any other copies.", sample, words.CountNoun(d.Events, "event"), d.Event))
+	}
+	if d.OtherBuyer > 0 {
+		out = append(out, fmt.Sprintf("%s, a file names another buyer than the application for %s. Such an order counts for both buyers. "+
+			"Merge the IDs if they belong to one user, or else void the wrong purchase.", sample, words.CountNoun(d.OtherBuyer, "order")))
+	}
+	return out
+}

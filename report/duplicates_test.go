@@ -1,0 +1,71 @@
+package report_test
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+	"github.com/google/uuid"
+
+	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/testkit"
+	"github.com/xpd-platform/xpd/report/content"
+)
+
+// storeRows stores events with the IDs of a file's rows, without comparing them with other events.
+func (s *story) storeRows(events ...experiment.Event) {
+	s.t.Helper()
+	for i := range events {
+		events[i].ID = experiment.EventID(uuid.NewSHA1(uuid.New(), nil))
+	}
+	testkit.Must(s.ImportEvents(s.t.Context(), events))(s.t)
+}
+
+func TestReport_warnsOfSuspectedDuplicates(t *testing.T) {
+	t.Parallel()
+	s := newStory(t, func(d *experiment.Definition) {
+		d.Metrics = append(d.Metrics, experiment.Metric{Key: "rounds", Kind: experiment.MetricCount, Event: "rounds"})
+	})
+	s.runStore(t)
+	users := s.exposeNewUnits("a", 30)
+	s.advanceClock(time.Hour)
+	at := s.now()
+	order := func(user, id string, after time.Duration, total int64) experiment.Event {
+		e := purchase(user, at.Add(after), total, "EUR")
+		e.Order = id
+		return e
+	}
+	expect := func(want ...content.SuspectedDuplicates) {
+		t.Helper()
+		s.advanceClock(time.Hour)
+		if diff := cmp.Diff(want, s.readCurrentReport().SuspectedDuplicates); diff != "" {
+			t.Errorf("the suspected duplicates (-want +got):\n%s", diff)
+		}
+	}
+
+	for _, user := range users {
+		s.storeRows(newRoundsEvent(user, at, 1), newRoundsEvent(user, at, 1))
+	}
+	s.storeRows(order(users[0], "1", 0, 100), order(users[1], "2", 0, 100), order(users[2], "", 0, 100), order(users[3], "4", 0, -100), order("stranger", "6", 0, 100))
+	s.importEvents(t, order(users[0], "1", 0, 100), order(users[1], "3", 0, 100), order(users[2], "", 0, 200), order(users[3], "5", 0, -100))
+	s.importEvents(t, order(users[4], "6", 0, 100), order(users[4], "6", time.Minute, 0))
+	s.importEvents(t, newRoundsEvent(users[0], at, 2), newRoundsEvent(users[1], at.Add(time.Minute), 1), newRoundsEvent(users[2], at.Add(6*time.Minute), 1))
+	expect()
+
+	s.importEvents(t, newRoundsEvent(users[3], at.Add(time.Millisecond), 1), order(users[2], "", 3*time.Second, 100), order(users[5], "1", time.Second, 100))
+	s.storeRows(newRoundsEvent("visitor", at, 1))
+	testkit.NoError(t, s.Alias(t.Context(), unit("visitor"), unit(users[4])))
+	purchases := content.SuspectedDuplicates{Event: "purchase", Events: 1, OtherBuyer: 1, Units: 30}
+	expect(purchases, content.SuspectedDuplicates{Event: "rounds", Events: 2, Units: 30})
+
+	for _, user := range users[10:20] { // The clocks of the two sources differ.
+		s.importEvents(t, newRoundsEvent(user, at.Add(2*time.Second), 1))
+	}
+	expect(purchases, content.SuspectedDuplicates{Event: "rounds", Events: 13, Units: 30})
+	r := s.readCurrentReport()
+	expectText(t, r, `In a sample of 30 units, xpd seems to have 13 events of the type "rounds" from both`, "another buyer than the application for 1 order")
+	if !slices.Contains(r.Gist().Troubles, "events may count twice") {
+		t.Errorf("the summary has the problems %q", r.Gist().Troubles)
+	}
+}

@@ -1,0 +1,157 @@
+package eventsql
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/ordertable"
+	"github.com/xpd-platform/xpd/report/content"
+)
+
+// An import skips the rows that repeat stored events. It cannot see an event that arrives later, a later merge of IDs, or a timestamp that differs
+// by seconds. The check in this file finds the resulting pairs, whatever their order of arrival.
+
+const (
+	// isStoredFileRowSQL is isFileRowSQL for a row of the event table.
+	isStoredFileRowSQL = `(created_at IS NULL AND NOT ` + ordertable.NotFromFileSQL + ` AND NOT ` + ordertable.FromTableSQL + `)`
+
+	// hasFileRowsSQL looks for imported events of the types $1 in a sample of about 500 pages, which is cheaper than a sample of units.
+	hasFileRowsSQL = `
+SELECT EXISTS (
+	SELECT FROM event TABLESAMPLE SYSTEM (least(100, 100.0 * 500 * 8192 / greatest(1, ` + eventBytesSQL + `))) REPEATABLE (1)
+	WHERE type = ANY ($1) AND ` + isStoredFileRowSQL + `) AS found`
+
+	// sampledEventsSQL selects the latest events of the types $2 between the times $3 and $4, for a sample of the units of the run $1. The
+	// events have arrived by the time $5, and $6 is the clock skew. The result omits each event for which an import has skipped a row.
+	sampledEventsSQL = `
+WITH unit_sample AS MATERIALIZED (
+	SELECT DISTINCT coalesce(m.person, x.unit_key) AS person
+	FROM (SELECT unit_key FROM (SELECT unit_key, run_id FROM exposure ORDER BY unit_key, run_id LIMIT 100000) low WHERE run_id = $1 LIMIT 1000) x
+	LEFT JOIN LATERAL (SELECT person FROM alias WHERE unit_key = x.unit_key OFFSET 0) m ON true
+), sample AS MATERIALIZED (
+	SELECT person, ids, e.* FROM unit_sample
+	CROSS JOIN LATERAL (SELECT ARRAY(SELECT unit_key FROM alias WHERE person = unit_sample.person UNION SELECT unit_sample.person) AS ids OFFSET 0) merged
+	CROSS JOIN LATERAL unnest(ids) AS own (key)
+	CROSS JOIN LATERAL (
+		SELECT * FROM event WHERE unit_key = own.key AND occurred_at BETWEEN $3 AND $4 AND btrim(type, '()') = ANY ($2) AND received_at <= $5
+		ORDER BY occurred_at DESC LIMIT 100
+	) e
+)
+SELECT (SELECT count(*) FROM unit_sample) AS units, person, unit_key, type, occurred_at, value, coalesce(items_total, 0) AS items_total,
+	coalesce(discounts, 0) AS discounts, coalesce(currency::text, '') AS currency, coalesce(order_id, '') AS order_id,
+	coalesce(properties ->> 'item', '') AS item, ` + isStoredFileRowSQL + ` AS is_file_row,
+	(items_total > 0) IS TRUE AND order_id IS NOT NULL AND ` + ordertable.NotFromFileSQL + ` AND EXISTS (
+		SELECT FROM event e
+		WHERE e.order_id = sample.order_id AND ` + ordertable.IndexedSQL + ` AND e.type = 'purchase' AND e.unit_key <> ALL (ids) AND ` + isStoredFileRowSQL + `
+			AND (e.items_total, e.currency) = (sample.items_total, sample.currency) AND e.received_at <= $5
+			AND e.occurred_at BETWEEN sample.occurred_at - $6::interval AND sample.occurred_at + $6::interval
+			AND (SELECT type FROM unit WHERE key = e.unit_key) = (SELECT type FROM unit WHERE key = sample.unit_key)
+		OFFSET 0) AS has_other_buyer
+FROM sample
+WHERE type = ANY ($2) AND id::text NOT IN (SELECT properties ->> 'repeats_event' FROM sample WHERE properties ->> 'repeats_event' IS NOT NULL)
+ORDER BY occurred_at, id`
+)
+
+type sampledEvent struct {
+	Units                         int64
+	Person, UnitKey               [16]byte
+	Type, Currency, OrderID, Item string
+	OccurredAt                    time.Time
+	Value                         *float64
+	ItemsTotal, Discounts         int64
+	IsFileRow, HasOtherBuyer      bool
+}
+
+// mayRepeat reports whether the row of a file may be the event other, which has the same user and type.
+func (row *sampledEvent) mayRepeat(other *sampledEvent) bool {
+	differ := func(a, b string) bool { return a != "" && b != "" && a != b }
+	switch {
+	case row.ItemsTotal != other.ItemsTotal, row.Discounts != other.Discounts, row.Currency != other.Currency:
+		return false
+	case differ(row.OrderID, other.OrderID), differ(row.Item, other.Item), row.Value != nil && other.Value != nil && *row.Value != *other.Value:
+		return false
+	case row.OrderID != "" && other.OrderID != "" && row.ItemsTotal >= 0: // An order counts once.
+		return false
+	case other.IsFileRow: // One file can have equal events of one ID.
+		return row.UnitKey != other.UnitKey && row.OccurredAt.Unix() == other.OccurredAt.Unix()
+	}
+	return row.OccurredAt.Sub(other.OccurredAt).Abs() <= experiment.ClockSkew
+}
+
+// duplicateCounts describes the sampled events of one type.
+type duplicateCounts struct {
+	fileRows, otherBuyer int64
+	likely               int64 // the pairs of purchases, and the pairs within one second
+	near                 int64 // the other pairs
+}
+
+// add counts the events that one user has of one type. Each event is in at most one pair.
+func (c *duplicateCounts) add(events []*sampledEvent) {
+	isPaired, hasOtherBuyer := map[*sampledEvent]bool{}, map[string]bool{}
+	for _, row := range events {
+		if row.HasOtherBuyer && !slices.ContainsFunc(events, func(e *sampledEvent) bool { return e.OrderID == row.OrderID && e.ItemsTotal == 0 }) {
+			hasOtherBuyer[row.OrderID] = true
+		}
+		if !row.IsFileRow {
+			continue
+		}
+		c.fileRows++
+		others := slices.DeleteFunc(slices.Clone(events), func(e *sampledEvent) bool { return isPaired[row] || isPaired[e] || !row.mayRepeat(e) })
+		if len(others) == 0 {
+			continue
+		}
+		distance := func(e *sampledEvent) time.Duration { return row.OccurredAt.Sub(e.OccurredAt).Abs() }
+		other := slices.MinFunc(others, func(a, b *sampledEvent) int { return int(distance(a) - distance(b)) })
+		if isPaired[row], isPaired[other] = true, true; row.Type == experiment.EventPurchase || distance(other) < time.Second {
+			c.likely++
+		} else {
+			c.near++
+		}
+	}
+	c.otherBuyer += int64(len(hasOtherBuyer))
+}
+
+// countSuspects ignores a few near pairs, because a user can be active at the moment at which a backfill ends and the live events begin.
+func (c *duplicateCounts) countSuspects() int64 {
+	const oneIn = 10
+	if c.near*oneIn < c.fileRows {
+		return c.likely
+	}
+	return c.likely + c.near
+}
+
+// FindSuspectedDuplicates returns the event types of e's metrics whose imported events since a time seem to repeat other events.
+func (s Scope) FindSuspectedDuplicates(ctx context.Context, e experiment.Experiment, since time.Time) (found []content.SuspectedDuplicates, err error) {
+	types := listEventTypes(e)
+	imported, err := collect[struct{ Found bool }](ctx, s.postgresQuery(types), "look for imported events", hasFileRowsSQL)
+	if err != nil || !imported[0].Found {
+		return nil, err
+	}
+	arrivedBy := any("infinity")
+	if s.asOf != nil {
+		arrivedBy = *s.asOf
+	}
+	q := s.postgresQuery(s.Run, types, since.Add(-s.tolerance), s.Horizon, arrivedBy, experiment.ClockSkew)
+	events, err := collect[sampledEvent](ctx, q, "compare imported events with other events", sampledEventsSQL)
+	byType := map[string]map[[16]byte][]*sampledEvent{}
+	for i := range events {
+		event := &events[i]
+		if byType[event.Type] == nil {
+			byType[event.Type] = map[[16]byte][]*sampledEvent{}
+		}
+		byType[event.Type][event.Person] = append(byType[event.Type][event.Person], event)
+	}
+	for _, eventType := range slices.Sorted(maps.Keys(byType)) {
+		var c duplicateCounts
+		for _, ofUser := range byType[eventType] {
+			c.add(ofUser)
+		}
+		if suspects := c.countSuspects(); suspects+c.otherBuyer > 0 {
+			found = append(found, content.SuspectedDuplicates{Event: eventType, Events: suspects, OtherBuyer: c.otherBuyer, Units: events[0].Units})
+		}
+	}
+	return found, err
+}
