@@ -66,4 +66,6 @@ type ImportPart struct {
 	No     int      // from 1; parts are sent in this order
 	Last   bool     // this part is the last one of the import
 	IDs    IDOrigin // only for events
+
+	DefaultTime time.Time // the time that the part's events got if their rows had none
 }

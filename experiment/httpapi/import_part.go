@@ -91,7 +91,7 @@ func (s *importServer) importEventsPart(r *route.Request) (wire.ImportResponse, 
 		return wire.ImportResponse{}, err
 	}
 	unitType, now, maxCells := r.URL.Query().Get("unit_type"), s.now(), 10
-	if hasChangeTimes {
+	if part.DefaultTime = now; hasChangeTimes {
 		maxCells += 2
 	}
 	events, indexes, resp := parseImportRows(lines, func(line string, warns *warnings) (experiment.Event, error) {

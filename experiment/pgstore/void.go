@@ -10,6 +10,7 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/experiment/pgstore/internal/tables"
 	"github.com/xpd-platform/xpd/internal/inputs"
+	"github.com/xpd-platform/xpd/internal/ordertable"
 	"github.com/xpd-platform/xpd/internal/pgtx"
 )
 
@@ -17,13 +18,29 @@ import (
 // event keeps its ID, so that sending the event again does not restore it.
 const voidSQL = `UPDATE event SET type = '(' || type || ')' WHERE id = $1 AND type NOT LIKE '(%'`
 
+// voidCopiesSQL voids the rows of files that repeat the voided event $1, which is the total of an order and comes from the API. The times
+// may differ by $2.
+const voidCopiesSQL = `
+UPDATE event SET type = '(purchase)' WHERE id = ANY (ARRAY(
+	SELECT e.id FROM (SELECT * FROM event WHERE id = $1 AND type = '(purchase)' AND items_total >= 0 AND ` + ordertable.NotFromFileSQL + `) voided
+	CROSS JOIN LATERAL (
+		SELECT e.id FROM event e
+		WHERE e.order_id = voided.order_id AND ` + ordertable.IndexedSQL + ` AND NOT ` + ordertable.NotFromFileSQL + ` AND NOT ` + ordertable.FromTableSQL + `
+			AND e.unit_key = ANY (` + mergedUnitsSQL + `) AND e.type = 'purchase' AND e.created_at IS NULL
+			AND (e.items_total, coalesce(e.discounts, 0), e.currency) = (voided.items_total, coalesce(voided.discounts, 0), voided.currency)
+			AND e.occurred_at BETWEEN voided.occurred_at - $2::interval AND voided.occurred_at + $2::interval
+	) e
+	WHERE coalesce(voided.sender, 1) = 1))`
+
+// mergedUnitsSQL is an array with all IDs of the user of the event voided.
+const mergedUnitsSQL = `ARRAY(SELECT other.unit_key FROM alias own JOIN alias other USING (person) WHERE own.unit_key = voided.unit_key) || voided.unit_key`
+
 // voidCancellationsSQL voids the cancellations of the order of the voided event $1, if the order has no other total left. A single
 // total of 0 would count as a free order.
 const voidCancellationsSQL = `
 WITH total AS MATERIALIZED (
 	SELECT e.id, e.items_total FROM event voided
-	JOIN event e ON e.order_id = voided.order_id AND e.type = 'purchase' AND e.items_total >= 0 AND e.unit_key = ANY (
-		ARRAY(SELECT other.unit_key FROM alias own JOIN alias other USING (person) WHERE own.unit_key = voided.unit_key) || voided.unit_key)
+	JOIN event e ON e.order_id = voided.order_id AND e.type = 'purchase' AND e.items_total >= 0 AND e.unit_key = ANY (` + mergedUnitsSQL + `)
 	WHERE voided.id = $1 AND voided.type = '(purchase)' AND voided.items_total > 0
 )
 UPDATE event SET type = '(purchase)' WHERE id = ANY (ARRAY(SELECT id FROM total)) AND NOT EXISTS (SELECT FROM total WHERE items_total > 0)`
@@ -32,10 +49,12 @@ UPDATE event SET type = '(purchase)' WHERE id = ANY (ARRAY(SELECT id FROM total)
 // experiment.ErrNotFound for an unknown ID.
 func (s *Store) VoidEvent(ctx context.Context, id experiment.EventID) error {
 	err := pgtx.Write(ctx, s.db, func(ctx context.Context, tx pgx.Tx) error {
-		for _, sql := range []string{voidSQL, voidCancellationsSQL} {
-			if _, err := tx.Exec(ctx, sql, [16]byte(id)); err != nil {
-				return err
-			}
+		var b pgx.Batch
+		b.Queue(voidSQL, [16]byte(id))
+		b.Queue(voidCopiesSQL, [16]byte(id), experiment.ClockSkew)
+		b.Queue(voidCancellationsSQL, [16]byte(id))
+		if err := tx.SendBatch(ctx, &b).Close(); err != nil {
+			return err
 		}
 		var one int
 		err := tx.QueryRow(ctx, `SELECT 1 FROM event WHERE id = $1`, [16]byte(id)).Scan(&one)

@@ -19,6 +19,9 @@ const (
 	// version or the row of a file.
 	isUnsequencedSQL = `is_unstamped AND valid_from IS NULL AND ` + ordertable.NotFromFileSQL
 
+	// isFileRowSQL is true for the row of a file without times of change.
+	isFileRowSQL = `is_unstamped AND NOT ` + ordertable.NotFromFileSQL + ` AND NOT ` + ordertable.FromTableSQL
+
 	// effectiveTimeSQL is when the event e took effect. For a version of an order, occurred_at is when the order was placed.
 	effectiveTimeSQL = `coalesce(e.valid_from, e.occurred_at)`
 
@@ -87,14 +90,21 @@ func lateChangesSQL(q *Query, s Scope, purchases string) string {
 }
 
 // repeatsTimeSQL is true for an event that takes effect when it is sent; see lateChangesSQL. It needs alikeWindowSQL.
+//
+// A table's time of placing often differs a little from the timestamp of the purchase event. A total therefore also repeats a timestamp that
+// is up to experiment.ClockSkew later than its own. A file's row also repeats an earlier timestamp, if no file has stored that total.
 func repeatsTimeSQL(q *Query) string {
 	// A later version has the time of placing too, but the order's first total may arrive after that version.
 	const isLaterVersion = `NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from`
 	within, first := q.Arg(RepeatedWithin, "interval"), `min(sequence_at) FILTER (WHERE items_total >= 0 AND (`+isLaterVersion+`) IS NOT TRUE)`
 	firstAlike := first + ` OVER (alike ORDER BY occurred_at RANGE BETWEEN ` + within + ` PRECEDING AND ` + within + ` FOLLOWING)`
+	skew := q.Arg(experiment.ClockSkew, "interval")
+	firstLater := first + ` OVER (alike ORDER BY occurred_at RANGE BETWEEN ` + within + ` PRECEDING AND ` + skew + ` FOLLOWING)`
+	firstSent := strings.TrimSuffix(first, `)`) + ` AND NOT (` + isFileRowSQL + `)) OVER (alike ORDER BY occurred_at RANGE ` + skew + ` PRECEDING)`
+	lacksOwnTime := `(sequence_at > ` + firstLater + ` OR ` + isFileRowSQL + ` AND sequence_at > ` + firstSent + `) IS TRUE`
 	together := q.Arg(SentTogetherWithin, "interval")
 	followsFirst, precedesFirst := `sequence_at > `+first+` OVER alike + `+together, `sequence_at < `+first+` OVER alike - `+together
-	return `valid_from IS NULL AND CASE WHEN items_total >= 0 THEN sequence_at > ` + firstAlike + ` AND ` + followsFirst + `
+	return `valid_from IS NULL AND CASE WHEN items_total >= 0 THEN ` + lacksOwnTime + ` AND ` + followsFirst + `
 			ELSE (NOT is_unstamped OR ` + ordertable.NotFromFileSQL + `) AND ` + firstAlike + ` IS NOT NULL AND (` + followsFirst + ` OR ` + precedesFirst + `) END`
 }
 

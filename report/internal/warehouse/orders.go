@@ -98,10 +98,11 @@ func isVersionSQL() string {
 	return fmt.Sprint(`dated AND amount >= 0 AND trust = `, int(experiment.SenderServer))
 }
 
-// These are the equivalents of ordertable.NotFromFileSQL, and of ordertable.FromTableSQL for the ID n.
+// These are the equivalents of ordertable.NotFromFileSQL, of ordertable.FromTableSQL for the ID n, and of isFileRowSQL in package eventsql.
 const (
 	isNotFromFileSQL = `(substring(name, 15, 1) != '5' OR substring(name, 20, 1) = '0')`
 	isFromTableSQL   = `substring(n, 15, 1) = '5' AND substring(n, 20, 1) = '1'`
+	isFileRowSQL     = `unstamped AND substring(name, 15, 1) = '5' AND substring(name, 20, 1) NOT IN ('0', '1')`
 )
 
 // forceReadSQL returns an always-true condition that mentions columns. ClickHouse 18.16 does not read a column that
@@ -113,19 +114,20 @@ func forceReadSQL(columns string) string { return `NOT ignore(` + columns + `)` 
 func lateChangesSQL(purchases, cutoff string) string {
 	return fmt.Sprintf(`
 SELECT name FROM (
-	SELECT name, sent_at, occurred_at, is_total, times, sents, are_totals FROM (
+	SELECT name, sent_at, occurred_at, is_total, is_row, times, sents, are_totals, are_rows FROM (
 		SELECT exposed, minIf(sent, amount >= 0) AS first_sent, groupArray(name) AS names, groupArray(dated) AS dateds, groupArray(occurred) AS times,
-			groupArray(sent) AS sents, groupArray(amount >= 0) AS are_totals
+			groupArray(sent) AS sents, groupArray(amount >= 0) AS are_totals, groupArray(`+isFileRowSQL+`) AS are_rows
 		FROM %[1]s AND named AND (amount >= 0 OR NOT unstamped OR `+isNotFromFileSQL+`) AND NOT (dated AND NOT unstamped AND t > occurred AND sent = t)
 		GROUP BY person, exposed, beyond, order_name, trust
 		HAVING count() > 1 AND max(sent) > %[2]s
 	)
-	ARRAY JOIN names AS name, dateds AS is_dated, sents AS sent_at, times AS occurred_at, are_totals AS is_total
+	ARRAY JOIN names AS name, dateds AS is_dated, sents AS sent_at, times AS occurred_at, are_totals AS is_total, are_rows AS is_row
 	WHERE NOT is_dated AND sent_at > %[2]s AND (sent_at > first_sent + %[3]d OR NOT is_total AND sent_at < first_sent - %[3]d)
 )
-WHERE arrayExists((x, r, a) -> a AND greatest(x - occurred_at, occurred_at - x) <= %[4]d AND (sent_at > r OR NOT is_total), times, sents, are_totals)
-	AND `+forceReadSQL(`occurred_at, sent_at, is_total`),
-		purchases, cutoff, eventsql.SentTogetherWithin.Microseconds(), eventsql.RepeatedWithin.Microseconds())
+WHERE arrayExists((x, r, a, f) -> a AND (sent_at > r OR NOT is_total)
+		AND x - occurred_at <= if(is_total, %[5]d, %[4]d) AND occurred_at - x <= if(is_total AND is_row AND NOT f, %[5]d, %[4]d), times, sents, are_totals, are_rows)
+	AND `+forceReadSQL(`occurred_at, sent_at, is_total, is_row`),
+		purchases, cutoff, eventsql.SentTogetherWithin.Microseconds(), eventsql.RepeatedWithin.Microseconds(), experiment.ClockSkew.Microseconds())
 }
 
 // ordersSQL is the equivalent of resolveOrdersSQL, filterOrdersSQL and keepValuesSQL in package eventsql, with arrays instead of

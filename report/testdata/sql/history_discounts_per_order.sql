@@ -1,4 +1,4 @@
--- $3 = 5m0s, $4 = 999.999ms, $5 = -1m0s, $6 = -24h0m0s, $7 = -24h0m0s, $8 = -2160h0m0s, $9 = 5m0s, $10 = -24h0m0s, $11 = 999.999ms, $12 = 1ms, $13 = 999.999ms, $14 = -24h0m0s, $15 = -2160h0m0s, $16 = -24h0m0s, $17 = -336h0m0s
+-- $3 = 5m0s, $4 = 999.999ms, $5 = -1m0s, $6 = -24h0m0s, $7 = -24h0m0s, $8 = -2160h0m0s, $9 = 5m0s, $10 = -24h0m0s, $11 = 999.999ms, $12 = 5m0s, $13 = 1ms, $14 = 999.999ms, $15 = -24h0m0s, $16 = -2160h0m0s, $17 = -24h0m0s, $18 = -336h0m0s
 SELECT period, sign, treatment AS cell, currency, coalesce(sum(counted), 0)::bigint AS counted, count(*) FILTER (WHERE acted) AS converted,
   coalesce(sum(amount), 0)::text AS sum, coalesce(sum(amount * amount), 0)::text AS squares, count(*) FILTER (WHERE is_capped) AS capped,
   coalesce(sum(volume), 0)::text AS exact_volume, coalesce(sum(unsigned), 0)::text AS exact_unsigned,
@@ -12,7 +12,7 @@ SELECT period, sign, treatment AS cell, currency, coalesce(sum(counted), 0)::big
   concat_ws(',', coalesce(sum(other * z0), 0)::text, coalesce(sum(other * z1), 0)::text, coalesce(sum(other * z2), 0)::text, coalesce(sum(other * z3), 0)::text, coalesce(sum(other * z4), 0)::text, coalesce(sum(other * z5), 0)::text) AS with_other
 FROM (
   SELECT *, CASE WHEN is_capped THEN greatest(other, 1) ELSE value END AS amount
-  FROM (SELECT *, value / greatest(other, 1) > $18::text::numeric AS is_capped FROM (
+  FROM (SELECT *, value / greatest(other, 1) > $19::text::numeric AS is_capped FROM (
       SELECT unit.*, z0, z1, z2, z3, z4, z5
       FROM (
         SELECT *, CASE sign WHEN 1 THEN begins ELSE ends END AS period
@@ -84,13 +84,13 @@ FROM (
           WINDOW past AS (PARTITION BY unit_key, treatment, currency ORDER BY period)) did, (VALUES (1), (-1)) change (sign)
         WHERE (sign = 1 OR ends IS NOT NULL) AND begins IS DISTINCT FROM ends) unit FULL JOIN (SELECT unit_key, treatment, exposed, least(recent, 2000000000)::bigint AS z0, least(events, 1)::bigint AS z1, least(events, 2000000000)::bigint AS z2, floor(sqrt(least(events, 2000000000) * 10000))::bigint AS z3, least(greatest(amount, -2000000000), 2000000000)::bigint AS z4, floor(sqrt(greatest(least(greatest(amount, -2000000000), 2000000000), 0) * 100))::bigint AS z5 FROM (
           SELECT unit_key, treatment, exposed, count(*) FILTER (WHERE is_counted) AS events, least(greatest(sum(amount), -9e15), 9e15)::bigint AS amount,
-            count(*) FILTER (WHERE is_counted AND occurred_at >= exposed + $17::interval) AS recent
+            count(*) FILTER (WHERE is_counted AND occurred_at >= exposed + $18::interval) AS recent
           FROM (
             SELECT unit_key, treatment, exposed, placed_at AS occurred_at, stands AND NOT cancelled AS is_counted,
               CASE WHEN is_void THEN 0 ELSE items_total - coalesce(discounts, 0) END AS amount
             FROM (
-              SELECT *, CASE WHEN is_late OR placed_at > exposed + $14::interval THEN 'after' WHEN out_of_range THEN 'out of range'
-                WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < exposed + $15::interval THEN 'outside' WHEN placed_at >= exposed + $16::interval THEN 'outside'
+              SELECT *, CASE WHEN is_late OR placed_at > exposed + $15::interval THEN 'after' WHEN out_of_range THEN 'out of range'
+                WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < exposed + $16::interval THEN 'outside' WHEN placed_at >= exposed + $17::interval THEN 'outside'
                 WHEN overruled OR NOT (stands OR comes_off) THEN 'corrected' ELSE 'counts' END AS fate,
                 stands AND is_void AS cancelled
               FROM (
@@ -116,13 +116,13 @@ FROM (
                       FROM (
                         SELECT *, (sender > min(coalesce(sender, 1)) FILTER (WHERE items_total >= 0) OVER whole) IS TRUE AS distrusted,
                           (items_total >= 0 AND sequence_at < max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole
-                            OR items_total > 0 AND occurred_at + $13::interval < max(greatest(valid_from, sequence_at)) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole AND is_unstamped AND valid_from IS NULL AND (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0')) IS TRUE AS superseded,
+                            OR items_total > 0 AND occurred_at + $14::interval < max(greatest(valid_from, sequence_at)) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole AND is_unstamped AND valid_from IS NULL AND (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0')) IS TRUE AS superseded,
                           sequence_at = min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole AS sent_first,
                           sequence_at = coalesce(max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole,
                             min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole) AS came_first
                         FROM (
-                          SELECT *, (late OR sequence_at > exposed + $10::interval AND valid_from IS NULL AND CASE WHEN items_total >= 0 THEN sequence_at > min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER (alike ORDER BY occurred_at RANGE BETWEEN $11::interval PRECEDING AND $11::interval FOLLOWING) AND sequence_at > min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER alike + $12::interval
-                              ELSE (NOT is_unstamped OR (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0')) AND min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER (alike ORDER BY occurred_at RANGE BETWEEN $11::interval PRECEDING AND $11::interval FOLLOWING) IS NOT NULL AND (sequence_at > min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER alike + $12::interval OR sequence_at < min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER alike - $12::interval) END) IS TRUE AS is_late
+                          SELECT *, (late OR sequence_at > exposed + $10::interval AND valid_from IS NULL AND CASE WHEN items_total >= 0 THEN (sequence_at > min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER (alike ORDER BY occurred_at RANGE BETWEEN $11::interval PRECEDING AND $12::interval FOLLOWING) OR is_unstamped AND NOT (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0') AND NOT (substr(id::text, 15, 1) = '5' AND substr(id::text, 20, 1) = '1') AND sequence_at > min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE AND NOT (is_unstamped AND NOT (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0') AND NOT (substr(id::text, 15, 1) = '5' AND substr(id::text, 20, 1) = '1'))) OVER (alike ORDER BY occurred_at RANGE $12::interval PRECEDING)) IS TRUE AND sequence_at > min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER alike + $13::interval
+                              ELSE (NOT is_unstamped OR (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0')) AND min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER (alike ORDER BY occurred_at RANGE BETWEEN $11::interval PRECEDING AND $11::interval FOLLOWING) IS NOT NULL AND (sequence_at > min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER alike + $13::interval OR sequence_at < min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER alike - $13::interval) END) IS TRUE AS is_late
                           FROM (SELECT *, (greatest(items_total, discounts, 0) > 100000000000000 OR least(items_total, discounts, 0) < -100000000000000) AS out_of_range FROM (
                               SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, coalesce(e.valid_from, e.occurred_at) > exposed + $7::interval AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.id, coalesce(e.created_at, e.received_at) AS sequence_at, e.created_at IS NULL AS is_unstamped, e.valid_from,
                                 e.items_total, e.discounts, e.currency, e.order_id, e.sender, e.value, e.value::text::numeric AS digits, 0 AS scale

@@ -2,8 +2,8 @@ SET LOCAL synchronous_commit = local;
 
 ANALYZE (SKIP_LOCKED) assignment, exposure;
 
--- $2 = city, $3 = city, $4 = city, $5 = city, $6 = 999.999ms, $7 = 1ms, $8 = 1µs, $9 = city, $10 = city
-SELECT array_agg(unit_key) AS keys, array_agg(value) AS texts FROM (SELECT * FROM (SELECT unit_key, coalesce(coalesce(source0_0.value, source0_1.value), $11::text) AS value FROM (SELECT a.unit_key FROM (
+-- $2 = city, $3 = city, $4 = city, $5 = city, $6 = 999.999ms, $7 = 5m0s, $8 = 1ms, $9 = 1µs, $10 = city, $11 = city
+SELECT array_agg(unit_key) AS keys, array_agg(value) AS texts FROM (SELECT * FROM (SELECT unit_key, coalesce(coalesce(source0_0.value, source0_1.value), $12::text) AS value FROM (SELECT a.unit_key FROM (
         SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
         FROM assignment a
         LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
@@ -33,8 +33,8 @@ SELECT array_agg(unit_key) AS keys, array_agg(value) AS texts FROM (SELECT * FRO
             FROM (
               SELECT *, min(valid_from) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER sent_later AS replaced_from
               FROM (
-                SELECT *, CASE WHEN valid_from IS NULL AND CASE WHEN items_total >= 0 THEN sequence_at > min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER (alike ORDER BY occurred_at RANGE BETWEEN $6::interval PRECEDING AND $6::interval FOLLOWING) AND sequence_at > min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER alike + $7::interval
-                  ELSE (NOT is_unstamped OR (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0')) AND min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER (alike ORDER BY occurred_at RANGE BETWEEN $6::interval PRECEDING AND $6::interval FOLLOWING) IS NOT NULL AND (sequence_at > min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER alike + $7::interval OR sequence_at < min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER alike - $7::interval) END THEN sequence_at ELSE coalesce(valid_from, occurred_at) END AS known_at
+                SELECT *, CASE WHEN valid_from IS NULL AND CASE WHEN items_total >= 0 THEN (sequence_at > min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER (alike ORDER BY occurred_at RANGE BETWEEN $6::interval PRECEDING AND $7::interval FOLLOWING) OR is_unstamped AND NOT (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0') AND NOT (substr(id::text, 15, 1) = '5' AND substr(id::text, 20, 1) = '1') AND sequence_at > min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE AND NOT (is_unstamped AND NOT (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0') AND NOT (substr(id::text, 15, 1) = '5' AND substr(id::text, 20, 1) = '1'))) OVER (alike ORDER BY occurred_at RANGE $7::interval PRECEDING)) IS TRUE AND sequence_at > min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER alike + $8::interval
+                  ELSE (NOT is_unstamped OR (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0')) AND min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER (alike ORDER BY occurred_at RANGE BETWEEN $6::interval PRECEDING AND $6::interval FOLLOWING) IS NOT NULL AND (sequence_at > min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER alike + $8::interval OR sequence_at < min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER alike - $8::interval) END THEN sequence_at ELSE coalesce(valid_from, occurred_at) END AS known_at
                 FROM (
                   SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, false AS out_of_range, e.id, coalesce(e.created_at, e.received_at) AS sequence_at, e.created_at IS NULL AS is_unstamped, e.valid_from,
                     e.items_total, e.discounts, e.currency, e.order_id, e.sender, CASE WHEN e.properties ->> $4::text IS NOT NULL THEN (CASE jsonb_typeof(e.properties -> $5::text) WHEN 'number' THEN trim_scale((e.properties -> $5::text)::numeric)::text
@@ -52,7 +52,7 @@ SELECT array_agg(unit_key) AS keys, array_agg(value) AS texts FROM (SELECT * FRO
                 WINDOW alike AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, coalesce(sender, 1))) dated
               WHERE value <> '' AND NOT late AND NOT (false)
               WINDOW sent_later AS (
-                  PARTITION BY unit_key, order_id ORDER BY sequence_at RANGE BETWEEN $8::interval FOLLOWING AND UNBOUNDED FOLLOWING)
+                  PARTITION BY unit_key, order_id ORDER BY sequence_at RANGE BETWEEN $9::interval FOLLOWING AND UNBOUNDED FOLLOWING)
             ) told
             WHERE (replaced_from <= known_at) IS NOT TRUE) ordered) e
         GROUP BY 1, 2, 3) seen
@@ -64,8 +64,8 @@ SELECT array_agg(unit_key) AS keys, array_agg(value) AS texts FROM (SELECT * FRO
         SELECT unit_key, value, known_at > exposed AS is_after,
           min(least(greatest(greatest(known_at, exposed), '1000-01-01T00:00:00Z'::timestamptz), '9999-01-01T00:00:00Z'::timestamptz) - least(greatest(least(known_at, exposed), '1000-01-01T00:00:00Z'::timestamptz), '9999-01-01T00:00:00Z'::timestamptz)) AS distance
         FROM (
-          SELECT unit_key, exposed, type, (CASE jsonb_typeof(e.properties -> $9::text) WHEN 'number' THEN trim_scale((e.properties -> $9::text)::numeric)::text
-              ELSE e.properties ->> $9::text END) COLLATE "C" AS value, occurred_at AS known_at
+          SELECT unit_key, exposed, type, (CASE jsonb_typeof(e.properties -> $10::text) WHEN 'number' THEN trim_scale((e.properties -> $10::text)::numeric)::text
+              ELSE e.properties ->> $10::text END) COLLATE "C" AS value, occurred_at AS known_at
           FROM (
             SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.type, e.properties
             FROM (SELECT unit_key, since AS occurred_at, since AS received_at, attributes AS properties,
@@ -79,7 +79,7 @@ SELECT array_agg(unit_key) AS keys, array_agg(value) AS texts FROM (SELECT * FRO
                   WHERE a.run_id = $1) s) a
               WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
             WHERE true
-              AND e.order_id IS NULL AND e.type NOT LIKE '(%' AND e.properties ->> $10::text IS NOT NULL) e
+              AND e.order_id IS NULL AND e.type NOT LIKE '(%' AND e.properties ->> $11::text IS NOT NULL) e
           WHERE NOT late) e
         GROUP BY 1, 2, 3) seen
       WHERE value <> ''
@@ -88,8 +88,8 @@ SELECT array_agg(unit_key) AS keys, array_agg(value) AS texts FROM (SELECT * FRO
 
 SELECT ARRAY(SELECT unit_key FROM exposure WHERE run_id = $1 LIMIT $2);
 
--- $3 = city, $5 = city, $6 = city, $7 = city, $8 = 999.999ms, $9 = 1ms, $11 = 1µs, $12 = city, $14 = city
-SELECT array_agg(unit_key) AS keys, array_agg(value) AS texts FROM (SELECT * FROM (SELECT unit_key, coalesce(coalesce(source0_0.value, source0_1.value), $15::text) AS value FROM (SELECT a.unit_key FROM (
+-- $3 = city, $5 = city, $6 = city, $7 = city, $8 = 999.999ms, $9 = 5m0s, $10 = 1ms, $12 = 1µs, $13 = city, $15 = city
+SELECT array_agg(unit_key) AS keys, array_agg(value) AS texts FROM (SELECT * FROM (SELECT unit_key, coalesce(coalesce(source0_0.value, source0_1.value), $16::text) AS value FROM (SELECT a.unit_key FROM (
         SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
         FROM assignment a
         LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
@@ -119,8 +119,8 @@ SELECT array_agg(unit_key) AS keys, array_agg(value) AS texts FROM (SELECT * FRO
             FROM (
               SELECT *, min(valid_from) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER sent_later AS replaced_from
               FROM (
-                SELECT *, CASE WHEN valid_from IS NULL AND CASE WHEN items_total >= 0 THEN sequence_at > min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER (alike ORDER BY occurred_at RANGE BETWEEN $8::interval PRECEDING AND $8::interval FOLLOWING) AND sequence_at > min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER alike + $9::interval
-                  ELSE (NOT is_unstamped OR (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0')) AND min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER (alike ORDER BY occurred_at RANGE BETWEEN $8::interval PRECEDING AND $8::interval FOLLOWING) IS NOT NULL AND (sequence_at > min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER alike + $9::interval OR sequence_at < min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER alike - $9::interval) END THEN sequence_at ELSE coalesce(valid_from, occurred_at) END AS known_at
+                SELECT *, CASE WHEN valid_from IS NULL AND CASE WHEN items_total >= 0 THEN (sequence_at > min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER (alike ORDER BY occurred_at RANGE BETWEEN $8::interval PRECEDING AND $9::interval FOLLOWING) OR is_unstamped AND NOT (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0') AND NOT (substr(id::text, 15, 1) = '5' AND substr(id::text, 20, 1) = '1') AND sequence_at > min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE AND NOT (is_unstamped AND NOT (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0') AND NOT (substr(id::text, 15, 1) = '5' AND substr(id::text, 20, 1) = '1'))) OVER (alike ORDER BY occurred_at RANGE $9::interval PRECEDING)) IS TRUE AND sequence_at > min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER alike + $10::interval
+                  ELSE (NOT is_unstamped OR (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0')) AND min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER (alike ORDER BY occurred_at RANGE BETWEEN $8::interval PRECEDING AND $8::interval FOLLOWING) IS NOT NULL AND (sequence_at > min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER alike + $10::interval OR sequence_at < min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER alike - $10::interval) END THEN sequence_at ELSE coalesce(valid_from, occurred_at) END AS known_at
                 FROM (
                   SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, false AS out_of_range, e.id, coalesce(e.created_at, e.received_at) AS sequence_at, e.created_at IS NULL AS is_unstamped, e.valid_from,
                     e.items_total, e.discounts, e.currency, e.order_id, e.sender, CASE WHEN e.properties ->> $6::text IS NOT NULL THEN (CASE jsonb_typeof(e.properties -> $7::text) WHEN 'number' THEN trim_scale((e.properties -> $7::text)::numeric)::text
@@ -133,12 +133,12 @@ SELECT array_agg(unit_key) AS keys, array_agg(value) AS texts FROM (SELECT * FRO
                         FROM assignment a
                         LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
                         WHERE a.run_id = $1) s) a
-                    WHERE a.exposed_at IS NOT NULL AND a.unit_key = ANY ($10::uuid[]) AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
+                    WHERE a.exposed_at IS NOT NULL AND a.unit_key = ANY ($11::uuid[]) AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
                   WHERE e.type = 'purchase' AND e.order_id IS NOT NULL) purchase
                 WINDOW alike AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, coalesce(sender, 1))) dated
               WHERE value <> '' AND NOT late AND NOT (false)
               WINDOW sent_later AS (
-                  PARTITION BY unit_key, order_id ORDER BY sequence_at RANGE BETWEEN $11::interval FOLLOWING AND UNBOUNDED FOLLOWING)
+                  PARTITION BY unit_key, order_id ORDER BY sequence_at RANGE BETWEEN $12::interval FOLLOWING AND UNBOUNDED FOLLOWING)
             ) told
             WHERE (replaced_from <= known_at) IS NOT TRUE) ordered) e
         GROUP BY 1, 2, 3) seen
@@ -150,8 +150,8 @@ SELECT array_agg(unit_key) AS keys, array_agg(value) AS texts FROM (SELECT * FRO
         SELECT unit_key, value, known_at > exposed AS is_after,
           min(least(greatest(greatest(known_at, exposed), '1000-01-01T00:00:00Z'::timestamptz), '9999-01-01T00:00:00Z'::timestamptz) - least(greatest(least(known_at, exposed), '1000-01-01T00:00:00Z'::timestamptz), '9999-01-01T00:00:00Z'::timestamptz)) AS distance
         FROM (
-          SELECT unit_key, exposed, type, (CASE jsonb_typeof(e.properties -> $12::text) WHEN 'number' THEN trim_scale((e.properties -> $12::text)::numeric)::text
-              ELSE e.properties ->> $12::text END) COLLATE "C" AS value, occurred_at AS known_at
+          SELECT unit_key, exposed, type, (CASE jsonb_typeof(e.properties -> $13::text) WHEN 'number' THEN trim_scale((e.properties -> $13::text)::numeric)::text
+              ELSE e.properties ->> $13::text END) COLLATE "C" AS value, occurred_at AS known_at
           FROM (
             SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.type, e.properties
             FROM (SELECT unit_key, since AS occurred_at, since AS received_at, attributes AS properties,
@@ -163,9 +163,9 @@ SELECT array_agg(unit_key) AS keys, array_agg(value) AS texts FROM (SELECT * FRO
                   FROM assignment a
                   LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
                   WHERE a.run_id = $1) s) a
-              WHERE a.exposed_at IS NOT NULL AND a.unit_key = ANY ($13::uuid[]) AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
+              WHERE a.exposed_at IS NOT NULL AND a.unit_key = ANY ($14::uuid[]) AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
             WHERE true
-              AND e.order_id IS NULL AND e.type NOT LIKE '(%' AND e.properties ->> $14::text IS NOT NULL) e
+              AND e.order_id IS NULL AND e.type NOT LIKE '(%' AND e.properties ->> $15::text IS NOT NULL) e
           WHERE NOT late) e
         GROUP BY 1, 2, 3) seen
       WHERE value <> ''
@@ -441,13 +441,13 @@ SELECT coalesce(min(value) FILTER (WHERE floor($2::float8 * (total - 1)) + 1 BET
   GROUP BY currency, value
   WINDOW ascending AS (PARTITION BY currency ORDER BY value)) ranked;
 
--- $3 = 1m0s, $4 = city, $6 = city, $7 = city, $8 = city, $9 = 999.999ms, $10 = 1ms, $12 = 1µs, $14 = 1m0s, $15 = city, $17 = city
+-- $3 = 1m0s, $4 = city, $6 = city, $7 = city, $8 = city, $9 = 999.999ms, $10 = 5m0s, $11 = 1ms, $13 = 1µs, $15 = 1m0s, $16 = city, $18 = city
 SELECT count(*) AS units, count(value) AS known, count(*) FILTER (WHERE value) AS after_exposure
 FROM (SELECT coalesce(source0_0.value, source0_1.value) AS value FROM (SELECT a.unit_key FROM (
       SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
       FROM assignment a
       LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
-      WHERE a.run_id = $1) a WHERE a.exposed_at IS NOT NULL AND a.unit_key < $18::uuid AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) unit
+      WHERE a.run_id = $1) a WHERE a.exposed_at IS NOT NULL AND a.unit_key < $19::uuid AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) unit
   LEFT JOIN (
     SELECT unit_key, bool_and(known_at > exposed OR type = ANY ($2::text[]) AND known_at >= exposed - $3::interval) AS value
     FROM (
@@ -471,8 +471,8 @@ FROM (SELECT coalesce(source0_0.value, source0_1.value) AS value FROM (SELECT a.
         FROM (
           SELECT *, min(valid_from) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER sent_later AS replaced_from
           FROM (
-            SELECT *, CASE WHEN valid_from IS NULL AND CASE WHEN items_total >= 0 THEN sequence_at > min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER (alike ORDER BY occurred_at RANGE BETWEEN $9::interval PRECEDING AND $9::interval FOLLOWING) AND sequence_at > min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER alike + $10::interval
-              ELSE (NOT is_unstamped OR (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0')) AND min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER (alike ORDER BY occurred_at RANGE BETWEEN $9::interval PRECEDING AND $9::interval FOLLOWING) IS NOT NULL AND (sequence_at > min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER alike + $10::interval OR sequence_at < min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER alike - $10::interval) END THEN sequence_at ELSE coalesce(valid_from, occurred_at) END AS known_at
+            SELECT *, CASE WHEN valid_from IS NULL AND CASE WHEN items_total >= 0 THEN (sequence_at > min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER (alike ORDER BY occurred_at RANGE BETWEEN $9::interval PRECEDING AND $10::interval FOLLOWING) OR is_unstamped AND NOT (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0') AND NOT (substr(id::text, 15, 1) = '5' AND substr(id::text, 20, 1) = '1') AND sequence_at > min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE AND NOT (is_unstamped AND NOT (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0') AND NOT (substr(id::text, 15, 1) = '5' AND substr(id::text, 20, 1) = '1'))) OVER (alike ORDER BY occurred_at RANGE $10::interval PRECEDING)) IS TRUE AND sequence_at > min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER alike + $11::interval
+              ELSE (NOT is_unstamped OR (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0')) AND min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER (alike ORDER BY occurred_at RANGE BETWEEN $9::interval PRECEDING AND $9::interval FOLLOWING) IS NOT NULL AND (sequence_at > min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER alike + $11::interval OR sequence_at < min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER alike - $11::interval) END THEN sequence_at ELSE coalesce(valid_from, occurred_at) END AS known_at
             FROM (
               SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, false AS out_of_range, e.id, coalesce(e.created_at, e.received_at) AS sequence_at, e.created_at IS NULL AS is_unstamped, e.valid_from,
                 e.items_total, e.discounts, e.currency, e.order_id, e.sender, CASE WHEN e.properties ->> $7::text IS NOT NULL THEN (CASE jsonb_typeof(e.properties -> $8::text) WHEN 'number' THEN trim_scale((e.properties -> $8::text)::numeric)::text
@@ -485,22 +485,22 @@ FROM (SELECT coalesce(source0_0.value, source0_1.value) AS value FROM (SELECT a.
                     FROM assignment a
                     LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
                     WHERE a.run_id = $1) s) a
-                WHERE a.exposed_at IS NOT NULL AND a.unit_key < $11::uuid AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
+                WHERE a.exposed_at IS NOT NULL AND a.unit_key < $12::uuid AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
               WHERE e.type = 'purchase' AND e.order_id IS NOT NULL) purchase
             WINDOW alike AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, coalesce(sender, 1))) dated
           WHERE value <> '' AND NOT late AND NOT (false)
           WINDOW sent_later AS (
-              PARTITION BY unit_key, order_id ORDER BY sequence_at RANGE BETWEEN $12::interval FOLLOWING AND UNBOUNDED FOLLOWING)
+              PARTITION BY unit_key, order_id ORDER BY sequence_at RANGE BETWEEN $13::interval FOLLOWING AND UNBOUNDED FOLLOWING)
         ) told
         WHERE (replaced_from <= known_at) IS NOT TRUE) ordered) seen
     WHERE value <> ''
     GROUP BY unit_key
   ) source0_0 USING (unit_key)
   LEFT JOIN (
-    SELECT unit_key, bool_and(known_at > exposed OR type = ANY ($13::text[]) AND known_at >= exposed - $14::interval) AS value
+    SELECT unit_key, bool_and(known_at > exposed OR type = ANY ($14::text[]) AND known_at >= exposed - $15::interval) AS value
     FROM (
-      SELECT unit_key, exposed, type, (CASE jsonb_typeof(e.properties -> $15::text) WHEN 'number' THEN trim_scale((e.properties -> $15::text)::numeric)::text
-          ELSE e.properties ->> $15::text END) COLLATE "C" AS value, occurred_at AS known_at
+      SELECT unit_key, exposed, type, (CASE jsonb_typeof(e.properties -> $16::text) WHEN 'number' THEN trim_scale((e.properties -> $16::text)::numeric)::text
+          ELSE e.properties ->> $16::text END) COLLATE "C" AS value, occurred_at AS known_at
       FROM (
         SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.type, e.properties
         FROM (SELECT unit_key, since AS occurred_at, since AS received_at, attributes AS properties,
@@ -512,9 +512,9 @@ FROM (SELECT coalesce(source0_0.value, source0_1.value) AS value FROM (SELECT a.
               FROM assignment a
               LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
               WHERE a.run_id = $1) s) a
-          WHERE a.exposed_at IS NOT NULL AND a.unit_key < $16::uuid AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
+          WHERE a.exposed_at IS NOT NULL AND a.unit_key < $17::uuid AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
         WHERE true
-          AND e.order_id IS NULL AND e.type NOT LIKE '(%' AND e.properties ->> $17::text IS NOT NULL) e
+          AND e.order_id IS NULL AND e.type NOT LIKE '(%' AND e.properties ->> $18::text IS NOT NULL) e
       WHERE NOT late) seen
     WHERE value <> ''
     GROUP BY unit_key

@@ -1,5 +1,5 @@
--- $2 = device, $3 = device, $4 = device, $5 = device, $6 = 999.999ms, $7 = 1ms, $8 = 1µs
-SELECT array_agg(unit_key) AS keys, array_agg(value) AS texts FROM (SELECT * FROM (SELECT unit_key, coalesce(coalesce(source0_0.value), $9::text) AS value FROM (SELECT a.unit_key FROM (
+-- $2 = device, $3 = device, $4 = device, $5 = device, $6 = 999.999ms, $7 = 5m0s, $8 = 1ms, $9 = 1µs
+SELECT array_agg(unit_key) AS keys, array_agg(value) AS texts FROM (SELECT * FROM (SELECT unit_key, coalesce(coalesce(source0_0.value), $10::text) AS value FROM (SELECT a.unit_key FROM (
         SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
         FROM assignment a
         LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
@@ -29,8 +29,8 @@ SELECT array_agg(unit_key) AS keys, array_agg(value) AS texts FROM (SELECT * FRO
             FROM (
               SELECT *, min(valid_from) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER sent_later AS replaced_from
               FROM (
-                SELECT *, CASE WHEN valid_from IS NULL AND CASE WHEN items_total >= 0 THEN sequence_at > min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER (alike ORDER BY occurred_at RANGE BETWEEN $6::interval PRECEDING AND $6::interval FOLLOWING) AND sequence_at > min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER alike + $7::interval
-                  ELSE (NOT is_unstamped OR (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0')) AND min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER (alike ORDER BY occurred_at RANGE BETWEEN $6::interval PRECEDING AND $6::interval FOLLOWING) IS NOT NULL AND (sequence_at > min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER alike + $7::interval OR sequence_at < min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER alike - $7::interval) END THEN sequence_at ELSE coalesce(valid_from, occurred_at) END AS known_at
+                SELECT *, CASE WHEN valid_from IS NULL AND CASE WHEN items_total >= 0 THEN (sequence_at > min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER (alike ORDER BY occurred_at RANGE BETWEEN $6::interval PRECEDING AND $7::interval FOLLOWING) OR is_unstamped AND NOT (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0') AND NOT (substr(id::text, 15, 1) = '5' AND substr(id::text, 20, 1) = '1') AND sequence_at > min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE AND NOT (is_unstamped AND NOT (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0') AND NOT (substr(id::text, 15, 1) = '5' AND substr(id::text, 20, 1) = '1'))) OVER (alike ORDER BY occurred_at RANGE $7::interval PRECEDING)) IS TRUE AND sequence_at > min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER alike + $8::interval
+                  ELSE (NOT is_unstamped OR (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0')) AND min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER (alike ORDER BY occurred_at RANGE BETWEEN $6::interval PRECEDING AND $6::interval FOLLOWING) IS NOT NULL AND (sequence_at > min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER alike + $8::interval OR sequence_at < min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER alike - $8::interval) END THEN sequence_at ELSE coalesce(valid_from, occurred_at) END AS known_at
                 FROM (
                   SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, false AS out_of_range, e.id, coalesce(e.created_at, e.received_at) AS sequence_at, e.created_at IS NULL AS is_unstamped, e.valid_from,
                     e.items_total, e.discounts, e.currency, e.order_id, e.sender, CASE WHEN e.properties ->> $4::text IS NOT NULL THEN (CASE jsonb_typeof(e.properties -> $5::text) WHEN 'number' THEN trim_scale((e.properties -> $5::text)::numeric)::text
@@ -48,7 +48,7 @@ SELECT array_agg(unit_key) AS keys, array_agg(value) AS texts FROM (SELECT * FRO
                 WINDOW alike AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, coalesce(sender, 1))) dated
               WHERE value <> '' AND NOT late AND NOT (false)
               WINDOW sent_later AS (
-                  PARTITION BY unit_key, order_id ORDER BY sequence_at RANGE BETWEEN $8::interval FOLLOWING AND UNBOUNDED FOLLOWING)
+                  PARTITION BY unit_key, order_id ORDER BY sequence_at RANGE BETWEEN $9::interval FOLLOWING AND UNBOUNDED FOLLOWING)
             ) told
             WHERE (replaced_from <= known_at) IS NOT TRUE) ordered) e
         GROUP BY 1, 2, 3) seen
@@ -203,7 +203,7 @@ FROM (
 ) unit
 GROUP BY period, treatment, currency, is_capped;
 
--- $3 = 1m0s, $4 = device, $5 = device, $6 = device, $7 = device, $8 = 999.999ms, $9 = 1ms, $10 = 1µs
+-- $3 = 1m0s, $4 = device, $5 = device, $6 = device, $7 = device, $8 = 999.999ms, $9 = 5m0s, $10 = 1ms, $11 = 1µs
 SELECT count(*) AS units, count(value) AS known, count(*) FILTER (WHERE value) AS after_exposure
 FROM (SELECT coalesce(source0_0.value) AS value FROM (SELECT a.unit_key FROM (
       SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
@@ -233,8 +233,8 @@ FROM (SELECT coalesce(source0_0.value) AS value FROM (SELECT a.unit_key FROM (
         FROM (
           SELECT *, min(valid_from) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER sent_later AS replaced_from
           FROM (
-            SELECT *, CASE WHEN valid_from IS NULL AND CASE WHEN items_total >= 0 THEN sequence_at > min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER (alike ORDER BY occurred_at RANGE BETWEEN $8::interval PRECEDING AND $8::interval FOLLOWING) AND sequence_at > min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER alike + $9::interval
-              ELSE (NOT is_unstamped OR (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0')) AND min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER (alike ORDER BY occurred_at RANGE BETWEEN $8::interval PRECEDING AND $8::interval FOLLOWING) IS NOT NULL AND (sequence_at > min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER alike + $9::interval OR sequence_at < min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER alike - $9::interval) END THEN sequence_at ELSE coalesce(valid_from, occurred_at) END AS known_at
+            SELECT *, CASE WHEN valid_from IS NULL AND CASE WHEN items_total >= 0 THEN (sequence_at > min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER (alike ORDER BY occurred_at RANGE BETWEEN $8::interval PRECEDING AND $9::interval FOLLOWING) OR is_unstamped AND NOT (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0') AND NOT (substr(id::text, 15, 1) = '5' AND substr(id::text, 20, 1) = '1') AND sequence_at > min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE AND NOT (is_unstamped AND NOT (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0') AND NOT (substr(id::text, 15, 1) = '5' AND substr(id::text, 20, 1) = '1'))) OVER (alike ORDER BY occurred_at RANGE $9::interval PRECEDING)) IS TRUE AND sequence_at > min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER alike + $10::interval
+              ELSE (NOT is_unstamped OR (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0')) AND min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER (alike ORDER BY occurred_at RANGE BETWEEN $8::interval PRECEDING AND $8::interval FOLLOWING) IS NOT NULL AND (sequence_at > min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER alike + $10::interval OR sequence_at < min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER alike - $10::interval) END THEN sequence_at ELSE coalesce(valid_from, occurred_at) END AS known_at
             FROM (
               SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, false AS out_of_range, e.id, coalesce(e.created_at, e.received_at) AS sequence_at, e.created_at IS NULL AS is_unstamped, e.valid_from,
                 e.items_total, e.discounts, e.currency, e.order_id, e.sender, CASE WHEN e.properties ->> $6::text IS NOT NULL THEN (CASE jsonb_typeof(e.properties -> $7::text) WHEN 'number' THEN trim_scale((e.properties -> $7::text)::numeric)::text
@@ -252,7 +252,7 @@ FROM (SELECT coalesce(source0_0.value) AS value FROM (SELECT a.unit_key FROM (
             WINDOW alike AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, coalesce(sender, 1))) dated
           WHERE value <> '' AND NOT late AND NOT (false)
           WINDOW sent_later AS (
-              PARTITION BY unit_key, order_id ORDER BY sequence_at RANGE BETWEEN $10::interval FOLLOWING AND UNBOUNDED FOLLOWING)
+              PARTITION BY unit_key, order_id ORDER BY sequence_at RANGE BETWEEN $11::interval FOLLOWING AND UNBOUNDED FOLLOWING)
         ) told
         WHERE (replaced_from <= known_at) IS NOT TRUE) ordered) seen
     WHERE value <> ''

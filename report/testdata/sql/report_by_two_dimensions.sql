@@ -1,5 +1,5 @@
--- $2 = device, $3 = device, $4 = device, $5 = device, $6 = device, $7 = device, $8 = device, $9 = 999.999ms, $10 = 1ms, $11 = 1µs, $13 = -24h0m0s, $14 = new
-SELECT array_agg(unit_key) AS keys, array_agg(value) AS texts FROM (SELECT * FROM (SELECT unit_key, coalesce(coalesce(source0_0.value, source0_1.value), $12::text) || $15::text || coalesce(coalesce(source1_0.value), $14::text) AS value FROM (SELECT a.unit_key FROM (
+-- $2 = device, $3 = device, $4 = device, $5 = device, $6 = device, $7 = device, $8 = device, $9 = 999.999ms, $10 = 5m0s, $11 = 1ms, $12 = 1µs, $14 = -24h0m0s, $15 = new
+SELECT array_agg(unit_key) AS keys, array_agg(value) AS texts FROM (SELECT * FROM (SELECT unit_key, coalesce(coalesce(source0_0.value, source0_1.value), $13::text) || $16::text || coalesce(coalesce(source1_0.value), $15::text) AS value FROM (SELECT a.unit_key FROM (
         SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
         FROM assignment a
         LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
@@ -44,8 +44,8 @@ SELECT array_agg(unit_key) AS keys, array_agg(value) AS texts FROM (SELECT * FRO
             FROM (
               SELECT *, min(valid_from) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER sent_later AS replaced_from
               FROM (
-                SELECT *, CASE WHEN valid_from IS NULL AND CASE WHEN items_total >= 0 THEN sequence_at > min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER (alike ORDER BY occurred_at RANGE BETWEEN $9::interval PRECEDING AND $9::interval FOLLOWING) AND sequence_at > min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER alike + $10::interval
-                  ELSE (NOT is_unstamped OR (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0')) AND min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER (alike ORDER BY occurred_at RANGE BETWEEN $9::interval PRECEDING AND $9::interval FOLLOWING) IS NOT NULL AND (sequence_at > min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER alike + $10::interval OR sequence_at < min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER alike - $10::interval) END THEN sequence_at ELSE coalesce(valid_from, occurred_at) END AS known_at
+                SELECT *, CASE WHEN valid_from IS NULL AND CASE WHEN items_total >= 0 THEN (sequence_at > min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER (alike ORDER BY occurred_at RANGE BETWEEN $9::interval PRECEDING AND $10::interval FOLLOWING) OR is_unstamped AND NOT (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0') AND NOT (substr(id::text, 15, 1) = '5' AND substr(id::text, 20, 1) = '1') AND sequence_at > min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE AND NOT (is_unstamped AND NOT (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0') AND NOT (substr(id::text, 15, 1) = '5' AND substr(id::text, 20, 1) = '1'))) OVER (alike ORDER BY occurred_at RANGE $10::interval PRECEDING)) IS TRUE AND sequence_at > min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER alike + $11::interval
+                  ELSE (NOT is_unstamped OR (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0')) AND min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER (alike ORDER BY occurred_at RANGE BETWEEN $9::interval PRECEDING AND $9::interval FOLLOWING) IS NOT NULL AND (sequence_at > min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER alike + $11::interval OR sequence_at < min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER alike - $11::interval) END THEN sequence_at ELSE coalesce(valid_from, occurred_at) END AS known_at
                 FROM (
                   SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, false AS out_of_range, e.id, coalesce(e.created_at, e.received_at) AS sequence_at, e.created_at IS NULL AS is_unstamped, e.valid_from,
                     e.items_total, e.discounts, e.currency, e.order_id, e.sender, CASE WHEN e.properties ->> $7::text IS NOT NULL THEN (CASE jsonb_typeof(e.properties -> $8::text) WHEN 'number' THEN trim_scale((e.properties -> $8::text)::numeric)::text
@@ -63,7 +63,7 @@ SELECT array_agg(unit_key) AS keys, array_agg(value) AS texts FROM (SELECT * FRO
                 WINDOW alike AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, coalesce(sender, 1))) dated
               WHERE value <> '' AND NOT late AND NOT (false)
               WINDOW sent_later AS (
-                  PARTITION BY unit_key, order_id ORDER BY sequence_at RANGE BETWEEN $11::interval FOLLOWING AND UNBOUNDED FOLLOWING)
+                  PARTITION BY unit_key, order_id ORDER BY sequence_at RANGE BETWEEN $12::interval FOLLOWING AND UNBOUNDED FOLLOWING)
             ) told
             WHERE (replaced_from <= known_at) IS NOT TRUE) ordered) e
         GROUP BY 1, 2, 3) seen
@@ -84,11 +84,11 @@ SELECT array_agg(unit_key) AS keys, array_agg(value) AS texts FROM (SELECT * FRO
           WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
         WHERE true
           AND (e.type NOT LIKE '(%' OR e.type = '(moved purchase)' AND e.valid_until > a.exposed)
-          AND coalesce(e.valid_from, e.occurred_at) < a.exposed + $13::interval) earlier
+          AND coalesce(e.valid_from, e.occurred_at) < a.exposed + $14::interval) earlier
     ) source1_0 USING (unit_key)) g LIMIT 2000000) listed;
 
--- $2 = device, $3 = device, $4 = device, $5 = device, $6 = device, $7 = device, $8 = device, $9 = 999.999ms, $10 = 1ms, $11 = 1µs
-SELECT count(*) FILTER (WHERE value <> '') AS known, count(*) AS units FROM (SELECT unit_key, coalesce(coalesce(source0_0.value, source0_1.value), $12::text) AS value FROM (SELECT a.unit_key FROM (
+-- $2 = device, $3 = device, $4 = device, $5 = device, $6 = device, $7 = device, $8 = device, $9 = 999.999ms, $10 = 5m0s, $11 = 1ms, $12 = 1µs
+SELECT count(*) FILTER (WHERE value <> '') AS known, count(*) AS units FROM (SELECT unit_key, coalesce(coalesce(source0_0.value, source0_1.value), $13::text) AS value FROM (SELECT a.unit_key FROM (
       SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
       FROM assignment a
       LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
@@ -133,8 +133,8 @@ SELECT count(*) FILTER (WHERE value <> '') AS known, count(*) AS units FROM (SEL
           FROM (
             SELECT *, min(valid_from) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER sent_later AS replaced_from
             FROM (
-              SELECT *, CASE WHEN valid_from IS NULL AND CASE WHEN items_total >= 0 THEN sequence_at > min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER (alike ORDER BY occurred_at RANGE BETWEEN $9::interval PRECEDING AND $9::interval FOLLOWING) AND sequence_at > min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER alike + $10::interval
-                ELSE (NOT is_unstamped OR (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0')) AND min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER (alike ORDER BY occurred_at RANGE BETWEEN $9::interval PRECEDING AND $9::interval FOLLOWING) IS NOT NULL AND (sequence_at > min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER alike + $10::interval OR sequence_at < min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER alike - $10::interval) END THEN sequence_at ELSE coalesce(valid_from, occurred_at) END AS known_at
+              SELECT *, CASE WHEN valid_from IS NULL AND CASE WHEN items_total >= 0 THEN (sequence_at > min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER (alike ORDER BY occurred_at RANGE BETWEEN $9::interval PRECEDING AND $10::interval FOLLOWING) OR is_unstamped AND NOT (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0') AND NOT (substr(id::text, 15, 1) = '5' AND substr(id::text, 20, 1) = '1') AND sequence_at > min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE AND NOT (is_unstamped AND NOT (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0') AND NOT (substr(id::text, 15, 1) = '5' AND substr(id::text, 20, 1) = '1'))) OVER (alike ORDER BY occurred_at RANGE $10::interval PRECEDING)) IS TRUE AND sequence_at > min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER alike + $11::interval
+                ELSE (NOT is_unstamped OR (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0')) AND min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER (alike ORDER BY occurred_at RANGE BETWEEN $9::interval PRECEDING AND $9::interval FOLLOWING) IS NOT NULL AND (sequence_at > min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER alike + $11::interval OR sequence_at < min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER alike - $11::interval) END THEN sequence_at ELSE coalesce(valid_from, occurred_at) END AS known_at
               FROM (
                 SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, false AS out_of_range, e.id, coalesce(e.created_at, e.received_at) AS sequence_at, e.created_at IS NULL AS is_unstamped, e.valid_from,
                   e.items_total, e.discounts, e.currency, e.order_id, e.sender, CASE WHEN e.properties ->> $7::text IS NOT NULL THEN (CASE jsonb_typeof(e.properties -> $8::text) WHEN 'number' THEN trim_scale((e.properties -> $8::text)::numeric)::text
@@ -152,7 +152,7 @@ SELECT count(*) FILTER (WHERE value <> '') AS known, count(*) AS units FROM (SEL
               WINDOW alike AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, coalesce(sender, 1))) dated
             WHERE value <> '' AND NOT late AND NOT (false)
             WINDOW sent_later AS (
-                PARTITION BY unit_key, order_id ORDER BY sequence_at RANGE BETWEEN $11::interval FOLLOWING AND UNBOUNDED FOLLOWING)
+                PARTITION BY unit_key, order_id ORDER BY sequence_at RANGE BETWEEN $12::interval FOLLOWING AND UNBOUNDED FOLLOWING)
           ) told
           WHERE (replaced_from <= known_at) IS NOT TRUE) ordered) e
       GROUP BY 1, 2, 3) seen
@@ -326,7 +326,7 @@ FROM (
 ) unit
 GROUP BY period, treatment, currency, is_capped;
 
--- $2 = device, $3 = device, $4 = device, $6 = 1m0s, $7 = device, $8 = device, $9 = device, $10 = device, $11 = 999.999ms, $12 = 1ms, $13 = 1µs
+-- $2 = device, $3 = device, $4 = device, $6 = 1m0s, $7 = device, $8 = device, $9 = device, $10 = device, $11 = 999.999ms, $12 = 5m0s, $13 = 1ms, $14 = 1µs
 SELECT count(*) AS units, count(value) AS known, count(*) FILTER (WHERE value) AS after_exposure
 FROM (SELECT coalesce(source0_0.value, source0_1.value) AS value FROM (SELECT a.unit_key FROM (
       SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
@@ -371,8 +371,8 @@ FROM (SELECT coalesce(source0_0.value, source0_1.value) AS value FROM (SELECT a.
         FROM (
           SELECT *, min(valid_from) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER sent_later AS replaced_from
           FROM (
-            SELECT *, CASE WHEN valid_from IS NULL AND CASE WHEN items_total >= 0 THEN sequence_at > min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER (alike ORDER BY occurred_at RANGE BETWEEN $11::interval PRECEDING AND $11::interval FOLLOWING) AND sequence_at > min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER alike + $12::interval
-              ELSE (NOT is_unstamped OR (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0')) AND min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER (alike ORDER BY occurred_at RANGE BETWEEN $11::interval PRECEDING AND $11::interval FOLLOWING) IS NOT NULL AND (sequence_at > min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER alike + $12::interval OR sequence_at < min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER alike - $12::interval) END THEN sequence_at ELSE coalesce(valid_from, occurred_at) END AS known_at
+            SELECT *, CASE WHEN valid_from IS NULL AND CASE WHEN items_total >= 0 THEN (sequence_at > min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER (alike ORDER BY occurred_at RANGE BETWEEN $11::interval PRECEDING AND $12::interval FOLLOWING) OR is_unstamped AND NOT (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0') AND NOT (substr(id::text, 15, 1) = '5' AND substr(id::text, 20, 1) = '1') AND sequence_at > min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE AND NOT (is_unstamped AND NOT (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0') AND NOT (substr(id::text, 15, 1) = '5' AND substr(id::text, 20, 1) = '1'))) OVER (alike ORDER BY occurred_at RANGE $12::interval PRECEDING)) IS TRUE AND sequence_at > min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER alike + $13::interval
+              ELSE (NOT is_unstamped OR (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0')) AND min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER (alike ORDER BY occurred_at RANGE BETWEEN $11::interval PRECEDING AND $11::interval FOLLOWING) IS NOT NULL AND (sequence_at > min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER alike + $13::interval OR sequence_at < min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER alike - $13::interval) END THEN sequence_at ELSE coalesce(valid_from, occurred_at) END AS known_at
             FROM (
               SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, false AS out_of_range, e.id, coalesce(e.created_at, e.received_at) AS sequence_at, e.created_at IS NULL AS is_unstamped, e.valid_from,
                 e.items_total, e.discounts, e.currency, e.order_id, e.sender, CASE WHEN e.properties ->> $9::text IS NOT NULL THEN (CASE jsonb_typeof(e.properties -> $10::text) WHEN 'number' THEN trim_scale((e.properties -> $10::text)::numeric)::text
@@ -390,7 +390,7 @@ FROM (SELECT coalesce(source0_0.value, source0_1.value) AS value FROM (SELECT a.
             WINDOW alike AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, coalesce(sender, 1))) dated
           WHERE value <> '' AND NOT late AND NOT (false)
           WINDOW sent_later AS (
-              PARTITION BY unit_key, order_id ORDER BY sequence_at RANGE BETWEEN $13::interval FOLLOWING AND UNBOUNDED FOLLOWING)
+              PARTITION BY unit_key, order_id ORDER BY sequence_at RANGE BETWEEN $14::interval FOLLOWING AND UNBOUNDED FOLLOWING)
         ) told
         WHERE (replaced_from <= known_at) IS NOT TRUE) ordered) seen
     WHERE value <> ''

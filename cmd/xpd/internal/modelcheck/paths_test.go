@@ -33,6 +33,7 @@ var paths = []path{
 	{"csv", viaCSV, (*sender).sendAsPurchases},
 	{"json", viaJSON, (*sender).sendAsPurchases},
 	{"versions", viaCSV, (*sender).sendAsVersionsFile},
+	{overlapPath, viaHTTP, (*sender).sendAsPurchases},
 }
 
 // channel is the transport of a message.
@@ -96,6 +97,9 @@ func newSender(p path, seed uint64) *sender {
 	}
 	for _, o := range s.original.Orders {
 		s.story.Orders = append(s.story.Orders, p.sendOrder(s, p.omitValues(o))...)
+	}
+	if p.name == overlapPath {
+		s.addExports()
 	}
 	return s
 }

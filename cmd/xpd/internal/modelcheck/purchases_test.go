@@ -114,9 +114,7 @@ func (p *purchaseSender) correct(v shopmodel.Version) {
 // repeatsArchivedRow reports whether a file would return to an earlier total that may be archived. xpd takes such a row for the archived row
 // itself, and warns about it.
 func (p *purchaseSender) repeatsArchivedRow(v shopmodel.Version) bool {
-	round := roundOf(v.At)
-	isArchived := slices.ContainsFunc([]int{earlyArchiveRound, lateArchiveRound}, func(from int) bool { return round > from && round <= from+archivedRounds })
-	return p.isFile() && isArchived && slices.ContainsFunc(p.current.Versions, func(earlier shopmodel.Version) bool { return earlier.Amounts == v.Amounts })
+	return p.isFile() && isArchivedIn(roundOf(v.At)) && slices.ContainsFunc(p.current.Versions, func(earlier shopmodel.Version) bool { return earlier.Amounts == v.Amounts })
 }
 
 // canMove reports whether a file can name another user for the order, with the same timestamp and total.

@@ -1,6 +1,7 @@
 package modelcheck
 
 import (
+	"slices"
 	"sync"
 	"time"
 )
@@ -38,6 +39,11 @@ func endOfRound(round int) time.Time { return opening.Add(time.Duration(round+1)
 
 // roundOf returns the first round that can deliver a fact.
 func roundOf(at time.Time) int { return int(at.Sub(opening) / roundLength) }
+
+// isArchivedIn reports whether some months are archived while the data of a round arrives.
+func isArchivedIn(round int) bool {
+	return slices.ContainsFunc([]int{earlyArchiveRound, lateArchiveRound}, func(from int) bool { return round > from && round <= from+archivedRounds })
+}
 
 // clock is xpd's simulated clock. Each reading advances the clock by the step.
 type clock struct {

@@ -36,6 +36,12 @@ FROM unnest($1::uuid[], $2::uuid[], $3::text[]) batch (id, unit_key, properties)
 WHERE event.id = ANY ($1) AND event.id = batch.id AND event.unit_key = batch.unit_key`
 )
 
+const (
+	addedPropertiesNote   = "added properties to %s: %s"
+	ignoredPropertiesNote = "reports ignore the file's values for %s, because an import cannot change a stored property: %s; " +
+		"import the values under a new property name, or correct orders with --changed-at-column"
+)
+
 // propertyChanges counts the events to which one kind of change applies.
 type propertyChanges struct {
 	events int
@@ -72,40 +78,59 @@ func findNewProperties(row, stored map[string]experiment.Value) (added map[strin
 	return added, ignored
 }
 
-// addProperties gives stored events the properties that only their rows have, and returns notes on the result. A stored value never
-// changes, because two different events can have the same ID if that ID is derived from the content.
-func addProperties(ctx context.Context, tx pgx.Tx, rows []eventRow) ([]string, error) {
+// propertyComparison describes how the properties of some rows differ from those of their stored events.
+type propertyComparison struct {
+	added, ignored propertyChanges
+
+	ids, units [][16]byte // of the events that lack properties
+	additions  []string
+}
+
+func compareProperties(ctx context.Context, tx pgx.Tx, rows []eventRow) (c propertyComparison, err error) {
 	rows = slices.DeleteFunc(slices.Clone(rows), func(r eventRow) bool { return len(r.event.Properties) == 0 })
 	if len(rows) == 0 {
-		return nil, nil
+		return c, nil
 	}
 	units, types, texts := make([][16]byte, len(rows)), make([]string, len(rows)), make([]string, len(rows))
 	for i, r := range rows {
 		units[i], types[i], texts[i] = r.unit, r.event.Type, tables.EncodeProperties(r.event.Properties)
 	}
-	var added, ignored propertyChanges
-	var changedIDs, changedUnits [][16]byte
-	var additions []string
 	var i int
 	var stored map[string]experiment.Value
 	found, _ := tx.Query(ctx, readOtherPropertiesSQL, idsOfEvents(rows), units, types, texts) //nolint:rowserrcheck // ForEachRow returns the errors.
-	_, err := pgx.ForEachRow(found, []any{&i, &stored}, func() error {
+	_, err = pgx.ForEachRow(found, []any{&i, &stored}, func() error {
 		missing, differing := findNewProperties(rows[i].event.Properties, stored)
 		if len(missing) > 0 {
-			changedIDs, changedUnits, additions = append(changedIDs, rows[i].id), append(changedUnits, rows[i].unit), append(additions, tables.EncodeProperties(missing))
+			c.ids, c.units, c.additions = append(c.ids, rows[i].id), append(c.units, rows[i].unit), append(c.additions, tables.EncodeProperties(missing))
 		}
-		added.add(slices.Collect(maps.Keys(missing)))
-		ignored.add(differing)
+		c.added.add(slices.Collect(maps.Keys(missing)))
+		c.ignored.add(differing)
 		stored = nil // The next row must not reuse the map.
 		return nil
 	})
-	if err == nil && len(additions) > 0 {
-		_, err = tx.Exec(ctx, addPropertiesSQL, changedIDs, changedUnits, additions)
-	}
 	if err != nil {
-		return nil, fmt.Errorf("add properties to stored events: %w", err)
+		return c, fmt.Errorf("compare the properties of rows with the stored events: %w", err)
 	}
-	return slices.Concat(added.describe("added properties to %s: %s"), ignored.describe(
-		"reports ignore the file's values for %s, because an import cannot change a stored property: %s; "+
-			"import the values under a new property name, or correct orders with --changed-at-column")), nil
+	return c, nil
+}
+
+// apply gives the stored events the properties that they lack.
+func (c *propertyComparison) apply(ctx context.Context, tx pgx.Tx) error {
+	if len(c.ids) == 0 {
+		return nil
+	}
+	if _, err := tx.Exec(ctx, addPropertiesSQL, c.ids, c.units, c.additions); err != nil {
+		return fmt.Errorf("add properties to stored events: %w", err)
+	}
+	return nil
+}
+
+// addProperties gives stored events the properties that only their rows have, and returns notes on the result. A stored value never
+// changes, because two different events can have the same ID if that ID is derived from the content.
+func addProperties(ctx context.Context, tx pgx.Tx, rows []eventRow) ([]string, error) {
+	c, err := compareProperties(ctx, tx, rows)
+	if err == nil {
+		err = c.apply(ctx, tx)
+	}
+	return slices.Concat(c.added.describe(addedPropertiesNote), c.ignored.describe(ignoredPropertiesNote)), err
 }

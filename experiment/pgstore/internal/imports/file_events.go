@@ -59,7 +59,7 @@ func (b eventBatch) store(ctx context.Context, tx pgx.Tx, now time.Time) (result
 			return result, err
 		}
 	}
-	notes, err := b.nameRepeatedOrders(ctx, tx)
+	notes, err := reconcileTotals(ctx, tx, &b)
 	if err != nil {
 		return result, err
 	}
@@ -113,7 +113,11 @@ func (b eventBatch) storePlainEvents(ctx context.Context, tx pgx.Tx, now time.Ti
 	if err != nil {
 		return result, err
 	}
-	result.Remarks = slices.Concat(result.Remarks, repeated, refundNotes)
+	timeless, err := b.warnOfTimelessRows(ctx, tx, now)
+	if err != nil {
+		return result, err
+	}
+	result.Remarks = slices.Concat(result.Remarks, repeated, refundNotes, timeless)
 	inserted, err := loadEvents(ctx, tx, b.guess, b.part, mergeRows(b.rows, voided), now)
 	if err == nil {
 		err = finishMovedOrders(ctx, tx, corrections.moved, now)
@@ -125,7 +129,7 @@ func (b eventBatch) storePlainEvents(ctx context.Context, tx pgx.Tx, now time.Ti
 		return result, err
 	}
 	if result.Inserted = max(0, int(inserted)-len(voided)); result.Inserted < len(b.rows) && b.file.IDs != experiment.IDsFromSender {
-		notes, err := b.compareSkippedRows(ctx, tx, corrections.copies, now)
+		notes, err := b.compareSkippedRows(ctx, tx, corrections.copies)
 		if err != nil {
 			return result, fmt.Errorf("cannot compare skipped rows with the stored events: %w", err)
 		}
@@ -135,12 +139,12 @@ func (b eventBatch) storePlainEvents(ctx context.Context, tx pgx.Tx, now time.Ti
 }
 
 // compareSkippedRows adds the new properties of rows whose IDs were stored already, and returns notes on the differences.
-func (b eventBatch) compareSkippedRows(ctx context.Context, tx pgx.Tx, copies []eventRow, now time.Time) (notes []string, err error) {
+func (b eventBatch) compareSkippedRows(ctx context.Context, tx pgx.Tx, copies []eventRow) (notes []string, err error) {
 	var others map[[16]byte]bool
 	if b.file.IDs == experiment.IDsFromColumn { // An ID that is derived from a row's content cannot belong to a different event.
 		others, notes, err = findReusedIDs(ctx, tx, b.rows)
 	} else {
-		notes, err = warnOfTimelessRows(ctx, tx, b.rows, now)
+		notes, err = detachStoredRefunds(ctx, tx, b.rows)
 	}
 	if err != nil {
 		return nil, err
@@ -153,6 +157,19 @@ func (b eventBatch) compareSkippedRows(ctx context.Context, tx pgx.Tx, copies []
 		return others[r.id] || isCopied[tables.OrderKey{Unit: r.event.Unit, Order: r.event.Order}]
 	}))
 	return append(notes, added...), err
+}
+
+// detachStoredRefunds removes the order IDs of the refunds that a feed has stored before it had the setting own_refunds.
+func detachStoredRefunds(ctx context.Context, tx pgx.Tx, rows []eventRow) ([]string, error) {
+	rows = slices.DeleteFunc(slices.Clone(rows), func(r eventRow) bool { return !isDetachedRefund(r.event) })
+	if len(rows) == 0 {
+		return nil, nil
+	}
+	tag, err := tx.Exec(ctx, `UPDATE event SET order_id = NULL WHERE id = ANY ($1::uuid[]) AND order_id IS NOT NULL`, idsOfEvents(rows))
+	if err != nil || tag.RowsAffected() == 0 {
+		return nil, err
+	}
+	return []string{"removed the order IDs of " + words.CountNoun(int(tag.RowsAffected()), "stored refund") + ", because the feed sets own_refunds"}, nil
 }
 
 // checkArchivedMonths returns a warning if the batch has events of months that xpd archive has

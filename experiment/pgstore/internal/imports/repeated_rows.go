@@ -3,6 +3,7 @@ package imports
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -13,96 +14,89 @@ import (
 	"github.com/xpd-platform/xpd/internal/words"
 )
 
-// nameOrdersSQL gives the order IDs $2 to the purchases $1.
-const nameOrdersSQL = `
-UPDATE event SET order_id = batch.order_id FROM unnest($1::uuid[], $2::text[]) batch (id, order_id)
-WHERE event.id = ANY ($1) AND event.id = batch.id AND event.order_id IS NULL`
+const (
+	// completeTwinsSQL gives the events $1 the order IDs $2 and the values $3 that they lack. The events for which $4 is true get the sender server.
+	completeTwinsSQL = `
+UPDATE event SET order_id = coalesce(event.order_id, nullif(batch.order_id, '')), value = coalesce(event.value, batch.value),
+	sender = CASE WHEN batch.is_confirmed THEN 1 ELSE event.sender END
+FROM unnest($1::uuid[], $2::text[], $3::float8[], $4::boolean[]) batch (id, order_id, value, is_confirmed)
+WHERE event.id = ANY ($1) AND event.id = batch.id`
 
-// repetition is a new row that has a twin.
+	// voidRepeatedSQL gives the events $1 the types $2 and the properties $3. It returns the zero-based index and the earlier properties of each event.
+	voidRepeatedSQL = `
+UPDATE event SET type = batch.type, properties = batch.properties::jsonb
+FROM unnest($1::uuid[], $2::text[], $3::text[]) WITH ORDINALITY batch (id, type, properties, i)
+CROSS JOIN LATERAL (SELECT properties FROM event WHERE id = batch.id OFFSET 0) earlier
+WHERE event.id = ANY ($1) AND event.id = batch.id
+RETURNING i - 1, earlier.properties`
+)
+
+// repetition is a row that has a twin.
 type repetition struct {
 	eventRow
 
-	twin    twin
-	match   matchLevel
-	isKnown bool // an earlier batch has skipped the row
+	twin      twin
+	match     matchLevel
+	isKnown   bool // an earlier batch has skipped the row
+	isCounted bool // an earlier batch has stored the row, before the twin arrived or the user's IDs were merged
 }
 
-// findRepetitions pairs the batch's new rows that isSelected accepts with their twins. Each twin stands for one row, and for none if the
+// findRepetitions pairs the batch's rows that isSelected accepts with their twins. Each twin stands for one row, and for none if the
 // batch also has the twin's own row.
-func (b eventBatch) findRepetitions(ctx context.Context, tx pgx.Tx, isSelected func(*experiment.Event) bool) ([]repetition, error) {
+func (b eventBatch) findRepetitions(ctx context.Context, tx pgx.Tx, isSelected func(*experiment.Event) bool) (found []repetition, twins storedTwins, err error) {
 	rows := slices.DeleteFunc(slices.Clone(b.rows), func(r eventRow) bool { return !isSelected(r.event) })
 	if len(rows) == 0 || b.file.IDs == experiment.IDsFromSender {
-		return nil, nil
+		return nil, twins, nil
 	}
-	twins, err := readTwins(ctx, tx, rows, b.rows)
-	if err != nil || len(twins.byKey) == 0 {
-		return nil, err
+	if twins, err = b.readTwins(ctx, tx, rows); err != nil {
+		return nil, twins, err
 	}
-	rows = slices.DeleteFunc(rows, func(r eventRow) bool { return twins.byKey[newMatchKey(momentOf(r), r.event)] == nil })
-	isTaken, err := findStoredKeys(ctx, tx, `SELECT id FROM event WHERE id = ANY ($1::uuid[])`, idsOfEvents(rows))
-	if err != nil {
-		return nil, err
+	if rows = slices.DeleteFunc(rows, func(r eventRow) bool { return len(twins.listTwins(r)) == 0 }); len(rows) == 0 {
+		return nil, twins, nil
 	}
-	for id, isClaimed := range twins.isClaimed {
-		isTaken[id] = isTaken[id] || isClaimed && b.file.IDs == experiment.IDsFromColumn
-	}
-	var found []repetition
+	isStored, err := findStoredKeys(ctx, tx, `SELECT id FROM event WHERE id = ANY ($1::uuid[])`, idsOfEvents(rows))
+	isTaken := map[experiment.EventID]bool{}
 	for _, r := range rows {
-		alike := twins.byKey[newMatchKey(momentOf(r), r.event)]
-		if isTaken[r.id] {
-			if i := slices.IndexFunc(alike, func(t twin) bool { return t.id == twins.ofSkipped[r.id] }); i >= 0 {
-				found = append(found, repetition{r, alike[i], sameEvent, true})
-			}
-		} else if best := b.chooseTwin(r, alike, isTaken); best.match != separateEvents {
+		alike := twins.listTwins(r)
+		if i := slices.IndexFunc(alike, func(t twin) bool { return t.id == twins.ofSkipped[r.id] }); i >= 0 {
+			found = append(found, repetition{eventRow: r, twin: alike[i], match: sameEvent, isKnown: true})
+			continue
+		}
+		best := b.chooseTwin(r, twins, isTaken)
+		best.isCounted = twins.isCounted[r.id]
+		canBeVoided := best.isCounted && best.match == sameEvent && len(twins.claims[r.id]) == 0
+		if canBeVoided || !isStored[r.id] && best.match != separateEvents {
 			found, isTaken[best.twin.id] = append(found, best), true
 		}
 	}
-	return found, nil
+	return found, twins, err
 }
 
-// chooseTwin prefers a twin that has the row's order ID, and then the most certain match.
-func (b eventBatch) chooseTwin(r eventRow, twins []twin, isTaken map[[16]byte]bool) (best repetition) {
-	for _, t := range twins {
+// chooseTwin returns the most certain match, and among equal matches the first that has the row's order ID. A total needs no twin if its order
+// has the total already.
+func (b eventBatch) chooseTwin(r eventRow, twins storedTwins, isTaken map[experiment.EventID]bool) (best repetition) {
+	for _, t := range twins.listTwins(r) {
 		hasOrder := t.order != "" && t.order == r.event.Order
-		if hasOrder && tables.IsOrderTotal(r.event) { // The order ID identifies a total.
-			if isDerived(t.id) {
-				return repetition{}
-			}
-			return repetition{eventRow: r, twin: t, match: sameEvent}
+		if hasOrder && tables.IsOrderTotal(r.event) {
+			return repetition{}
 		}
-		if k := t.compareWith(r, b.file.IDs); (k > best.match || k == best.match && hasOrder) && !isTaken[t.id] {
+		k := min(t.compareWith(r, b.file.IDs), twins.limitMatch(t, r, b.file.IDs))
+		if (k > best.match || k == best.match && hasOrder && best.twin.order == "") && !isTaken[t.id] {
 			best = repetition{eventRow: r, twin: t, match: k}
 		}
 	}
 	return best
 }
 
-// nameRepeatedOrders gives the order IDs of the batch's totals to their twins, so that each order counts once. The twins also get the
-// new properties of plain rows, because a report with an earlier cutoff reads only the twins. It returns notes on the twins.
-func (b eventBatch) nameRepeatedOrders(ctx context.Context, tx pgx.Tx) (notes []string, err error) {
-	found, err := b.findRepetitions(ctx, tx, tables.IsOrderTotal)
-	if err == nil {
-		notes, err = nameOrders(ctx, tx, found)
-	}
-	if err != nil {
-		return nil, fmt.Errorf("compare orders with the stored purchases: %w", err)
-	}
-	var asTwins []eventRow
-	for _, r := range found {
-		if r.match == sameEvent && !b.file.isVersion(r.event) {
-			asTwins = append(asTwins, r.asTwin())
-		}
-	}
-	added, err := addProperties(ctx, tx, asTwins)
-	return slices.Concat(notes, warnOfTwins(found), added), err
-}
-
 // skipRepeatedRows removes the rows that xpd has under another event ID from the batch. It returns these rows as voided events, unless an
-// earlier batch has stored those events. The twin of a skipped row gets the row's order ID and new properties.
+// earlier batch has stored the rows. The twin of a skipped row gets the fields and properties that only the row has.
 func skipRepeatedRows(ctx context.Context, tx pgx.Tx, b *eventBatch) (voided []eventRow, notes []string, err error) {
-	found, err := b.findRepetitions(ctx, tx, func(e *experiment.Event) bool { return !tables.IsOrderTotal(e) })
+	found, _, err := b.findRepetitions(ctx, tx, func(e *experiment.Event) bool { return !tables.IsOrderTotal(e) })
 	if err == nil {
-		notes, err = nameOrders(ctx, tx, found)
+		notes, err = completeTwins(ctx, tx, found)
+	}
+	if err == nil {
+		err = voidCountedRows(ctx, tx, found)
 	}
 	if err != nil {
 		return nil, nil, fmt.Errorf("compare rows with the stored events: %w", err)
@@ -115,22 +109,50 @@ func skipRepeatedRows(ctx context.Context, tx pgx.Tx, b *eventBatch) (voided []e
 		if r.match != sameEvent {
 			continue
 		}
-		if isSkipped[r.id] = true; !r.isKnown {
+		if isSkipped[r.id] = true; !r.isKnown && !r.isCounted {
 			voided = append(voided, r.voidRow())
 		}
 		if r.twin.order == "" || isOrderRefund(r.event) { // A row without an order ID must not change the versions of an order.
-			asTwins = append(asTwins, r.asTwin())
+			asTwins = append(asTwins, r.asTwin(r.twin))
 		}
 	}
 	added, err := addProperties(ctx, tx, asTwins)
 	b.rows = slices.DeleteFunc(slices.Clone(b.rows), func(r eventRow) bool { return isSkipped[r.id] })
-	return voided, slices.Concat(describeTwins("skipped", found, sameEvent, ""), warnOfTwins(found), notes, added), err
+	skipped := describeTwins("skipped", found, func(r repetition) bool { return r.match == sameEvent && !r.isCounted }, "")
+	removed := describeTwins("voided", found, func(r repetition) bool { return r.isCounted }, "; these events counted twice until now")
+	return voided, slices.Concat(skipped, removed, warnOfTwins(found), notes, added), err
 }
 
-// asTwin returns the row with the keys of its twin.
-func (r repetition) asTwin() eventRow {
-	return eventRow{id: r.twin.id, unit: r.twin.unit, event: r.event}
+// voidCountedRows voids the stored events of the repetitions that count twice. Their rows get the properties that only those events had.
+func voidCountedRows(ctx context.Context, tx pgx.Tx, found []repetition) error {
+	var counted []*repetition
+	var ids [][16]byte
+	var types, properties []string
+	for i, r := range found {
+		if r.isCounted {
+			voided := r.voidRow().event
+			counted, ids, types, properties = append(counted, &found[i]), append(ids, r.id), append(types, voided.Type), append(properties, tables.EncodeProperties(voided.Properties))
+		}
+	}
+	if len(counted) == 0 {
+		return nil
+	}
+	var i int
+	var earlier map[string]experiment.Value
+	rows, _ := tx.Query(ctx, voidRepeatedSQL, ids, types, properties) //nolint:rowserrcheck // ForEachRow returns the errors.
+	_, err := pgx.ForEachRow(rows, []any{&i, &earlier}, func() error {
+		e := *counted[i].event
+		e.Properties = map[string]experiment.Value{}
+		maps.Copy(e.Properties, counted[i].event.Properties)
+		maps.Copy(e.Properties, earlier)
+		counted[i].event, earlier = &e, nil
+		return nil
+	})
+	return err
 }
+
+// asTwin returns the row with the keys of a twin.
+func (r eventRow) asTwin(t twin) eventRow { return eventRow{id: t.id, unit: t.unit, event: r.event} }
 
 // voidRow returns the row as a voided event that names its twin.
 func (r repetition) voidRow() eventRow {
@@ -143,55 +165,51 @@ func (r repetition) voidRow() eventRow {
 	return row
 }
 
-// nameOrders gives each row's order ID to a twin that is the same event and lacks the ID, and returns a note on these twins.
-func nameOrders(ctx context.Context, tx pgx.Tx, found []repetition) (notes []string, err error) {
+// completeTwins gives each row's order ID and value to a twin that is the same event and lacks them, and returns notes on these twins. A
+// browser's event becomes as trustworthy as the skipped row that the event stands for.
+func completeTwins(ctx context.Context, tx pgx.Tx, found []repetition) (notes []string, err error) {
 	var ids [][16]byte
 	var orders []string
+	var values []*float64
+	var confirmed []bool
+	var named, valued int
 	for _, r := range found {
-		if r.match == sameEvent && r.twin.order == "" && r.event.Order != "" {
-			ids, orders = append(ids, r.twin.id), append(orders, r.event.Order)
+		getsOrder, getsValue := r.twin.order == "" && r.event.Order != "", r.twin.value == nil && valueOf(r.event) != nil
+		isConfirmed := r.twin.isFromBrowser && !tables.IsOrderTotal(r.event)
+		if r.match != sameEvent || !getsOrder && !getsValue && !isConfirmed {
+			continue
+		}
+		ids, orders, values, confirmed = append(ids, r.twin.id), append(orders, r.event.Order), append(values, valueOf(r.event)), append(confirmed, isConfirmed)
+		if getsOrder {
+			named++
+		} else if getsValue {
+			valued++
 		}
 	}
-	if len(ids) == 0 {
-		return nil, nil
+	if named > 0 {
+		notes = append(notes, "added order IDs to "+words.CountNoun(named, "stored purchase"))
 	}
-	_, err = tx.Exec(ctx, nameOrdersSQL, ids, orders)
-	return []string{"added order IDs to " + words.CountNoun(len(ids), "stored purchase")}, err
+	if valued > 0 {
+		notes = append(notes, "added values to "+words.CountNoun(valued, "stored event"))
+	}
+	if len(ids) > 0 {
+		_, err = tx.Exec(ctx, completeTwinsSQL, ids, orders, values, confirmed)
+	}
+	return notes, err
 }
 
 func warnOfTwins(found []repetition) []string {
-	return describeTwins("stored", found, possiblySameEvent, "; unless the rows are separate events, these events count twice: void them, "+
-		"and load a source with the same columns and the original user IDs every time")
+	return describeTwins("stored", found, func(r repetition) bool { return r.match == possiblySameEvent },
+		"; unless the rows are separate events, these events count twice: void them, "+
+			"and load a source with the same columns and the original user IDs every time")
 }
 
-func describeTwins(verb string, found []repetition, k matchLevel, advice string) []string {
-	found = slices.DeleteFunc(slices.Clone(found), func(r repetition) bool { return r.match != k })
+func describeTwins(verb string, found []repetition, isMeant func(repetition) bool, advice string) []string {
+	found = slices.DeleteFunc(slices.Clone(found), func(r repetition) bool { return !isMeant(r) })
 	if len(found) == 0 {
 		return nil
 	}
 	first := slices.MinFunc(found, func(a, b repetition) int { return a.row - b.row })
 	return []string{fmt.Sprintf("%s %s that xpd already has under another event ID or user ID (first: event %s, %s at %s)%s",
 		verb, words.CountNoun(len(found), "event"), first.id, first.event.Type, first.event.OccurredAt.UTC().Format(time.RFC3339), advice)}
-}
-
-// warnOfTimelessRows returns a warning if an earlier batch has stored rows that have neither a time nor an event ID. Such a row cannot be
-// distinguished from a new event of the same kind, so an import skips the row.
-func warnOfTimelessRows(ctx context.Context, tx pgx.Tx, rows []eventRow, now time.Time) ([]string, error) {
-	rows = slices.DeleteFunc(slices.Clone(rows), func(r eventRow) bool {
-		timeless := *r.event
-		timeless.OccurredAt = time.Time{}
-		return timeless.Order != "" || !hasContentID(&timeless, itemOf(r.event))
-	})
-	if len(rows) == 0 {
-		return nil, nil
-	}
-	var count int
-	var first *time.Time
-	err := tx.QueryRow(ctx, `SELECT count(*), min(occurred_at) FROM event WHERE id = ANY ($1::uuid[]) AND received_at < $2`, idsOfEvents(rows), now).Scan(&count, &first)
-	if err != nil || count == 0 {
-		return nil, err
-	}
-	return []string{fmt.Sprintf("skipped %s without a time, because the same users have had equal events since %s; if the rows are new events, "+
-		"reports lack them: give the rows a time, for example with --occurred-at, and load them again",
-		words.CountNoun(count, "event"), first.UTC().Format(time.RFC3339))}, nil
 }

@@ -1,14 +1,8 @@
 package imports
 
 import (
-	"bytes"
-	"cmp"
-	"context"
 	"slices"
-	"strings"
 	"time"
-
-	"github.com/jackc/pgx/v5"
 
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/internal/rowid"
@@ -16,6 +10,7 @@ import (
 
 // A row's twin is a stored event of the same user with the row's type, time and amounts, but with another event ID. An event gets another ID
 // if the event came through the API, if a file is loaded with other columns, or if the source has given the row to another ID of the user.
+// An application rarely gives an event exactly the time that its table has, so the times of an order's events may differ by the clock skew.
 
 // coarsestStep divides every date in any time zone, and every full hour. Separate events often share such a timestamp.
 const coarsestStep = 15 * time.Minute
@@ -23,84 +18,63 @@ const coarsestStep = 15 * time.Minute
 // twinProperty has the ID of the twin of a skipped row. Such a row is stored as a voided event, so that later batches know the pair.
 const twinProperty = "repeats_event"
 
-// readMomentsSQL returns the events that the units $1, or IDs that were merged with them, have in the seconds $2. The first column is a zero-based
-// index into these arrays.
-const readMomentsSQL = `
-WITH batch AS (SELECT * FROM unnest($1::uuid[], $2::timestamptz[]) WITH ORDINALITY batch (unit_key, occurred_at, i))
-SELECT i - 1, e.id, e.unit_key, e.type, e.occurred_at, e.value, e.items_total, e.discounts, coalesce(e.currency::text, ''), coalesce(e.order_id, ''),
-	CASE WHEN jsonb_typeof(e.properties -> 'item') = 'string' THEN e.properties ->> 'item' ELSE '' END,
-	CASE WHEN e.type LIKE '(%' THEN coalesce(e.properties ->> '` + twinProperty + `', '') ELSE '' END
-FROM (
-	TABLE batch
-	UNION ALL
-	SELECT other.unit_key, batch.occurred_at, i FROM batch
-	CROSS JOIN LATERAL (
-		SELECT other.unit_key FROM alias own JOIN alias other USING (person) WHERE own.unit_key = batch.unit_key AND other.unit_key <> own.unit_key OFFSET 0
-	) other
-	WHERE EXISTS (SELECT FROM alias)
-) moment
-CROSS JOIN LATERAL (
-	SELECT * FROM event e
-	WHERE e.unit_key = moment.unit_key AND e.occurred_at >= moment.occurred_at AND e.occurred_at < moment.occurred_at + interval '1 second' OFFSET 0
-) e
-ORDER BY i, e.id`
-
-// moment is a unit and a Unix time in seconds.
-type moment struct {
-	unit experiment.UnitKey
-	at   int64
-}
-
-func momentOf(r eventRow) moment { return moment{r.unit, r.event.OccurredAt.Unix()} }
-
-// matchKey has the fields that a row shares with its twins.
-type matchKey struct {
-	moment
-
+// sharedFields has the fields that a row shares with its twins, apart from the user and the time.
+type sharedFields struct {
 	eventType, currency   string
-	hasValue              bool
-	value                 float64
 	itemsTotal, discounts int64
 }
 
-func newMatchKey(m moment, e *experiment.Event) matchKey {
-	l := matchKey{moment: m, eventType: e.Type, currency: e.Currency, itemsTotal: valueOrZero(e.ItemsTotal), discounts: valueOrZero(e.Discounts)}
-	if e.Value != nil && e.ItemsTotal == nil { // Files give purchases no value.
-		l.hasValue, l.value = true, *e.Value
+func fieldsOf(e *experiment.Event) sharedFields {
+	return sharedFields{e.Type, e.Currency, valueOrZero(e.ItemsTotal), valueOrZero(e.Discounts)}
+}
+
+// valueOf returns a copy of the value by which e is compared. Files give purchases no value.
+func valueOf(e *experiment.Event) *float64 {
+	if e.Value == nil || e.ItemsTotal != nil {
+		return nil
 	}
-	return l
+	return new(*e.Value)
 }
 
 // twin is a stored event that a row may repeat.
 type twin struct {
-	id          experiment.EventID
-	unit        experiment.UnitKey
-	at          time.Time
-	order, item string
+	id                        experiment.EventID
+	unit                      experiment.UnitKey
+	fields                    sharedFields
+	at, receivedAt, createdAt time.Time
+	order, item               string
+	value                     *float64
 
-	isOwn        bool // the event has the unit that the row names
-	hasContentID bool // a file without event IDs has stored the event under that unit
+	isFromBrowser, isVersion bool
+	isOwn                    bool // the event has the unit that the row names
+	hasContentID             bool // a file without event IDs has stored the event under that unit
 }
+
+// isFromAPI reports whether an application has sent the event. An application can derive IDs too, but a file's row has no creation stamp.
+func (t twin) isFromAPI() bool { return !t.isVersion && (!isDerived(t.id) || !t.createdAt.IsZero()) }
 
 // isDerived reports whether id is a UUID of version 5, as xpd derives for the rows of files.
 func isDerived(id experiment.EventID) bool { return id[6]>>4 == 5 }
 
-// hasContentID reports whether a file without event IDs gives e its ID. That file may have lacked the columns for the order ID and the item.
-func hasContentID(e *experiment.Event, item string) bool {
-	row := rowid.Row{
-		UnitType: e.Unit.Type, Unit: e.Unit.ID, Type: e.Type, OccurredAt: e.OccurredAt, Value: e.Value, ItemsTotal: e.ItemsTotal, Discounts: e.Discounts, Currency: e.Currency,
-	}
-	for _, row.Order = range slices.Compact([]string{e.Order, ""}) {
-		for _, name := range slices.Compact([]string{item, ""}) {
-			if row.Item = nil; name != "" {
-				row.Item = &name
-			}
-			if experiment.EventID(row.ID()) == e.ID {
-				return true
+// listContentIDs returns the IDs that files without event IDs give to e. A file may lack the columns for the order ID, the item and the value.
+func listContentIDs(e *experiment.Event, item string) (ids []experiment.EventID) {
+	row := rowid.Row{UnitType: e.Unit.Type, Unit: e.Unit.ID, Type: e.Type, OccurredAt: e.OccurredAt, ItemsTotal: e.ItemsTotal, Discounts: e.Discounts, Currency: e.Currency}
+	for _, row.Value = range slices.Compact([]*float64{e.Value, nil}) {
+		for _, row.Order = range slices.Compact([]string{e.Order, ""}) {
+			for _, name := range slices.Compact([]string{item, ""}) {
+				if row.Item = nil; name != "" {
+					row.Item = &name
+				}
+				ids = append(ids, experiment.EventID(row.ID()))
 			}
 		}
 	}
-	return false
+	return ids
+}
+
+// hasContentID reports whether a file without event IDs has given e its ID.
+func hasContentID(e *experiment.Event, item string) bool {
+	return slices.Contains(listContentIDs(e, item), e.ID)
 }
 
 func itemOf(e *experiment.Event) string {
@@ -108,57 +82,81 @@ func itemOf(e *experiment.Event) string {
 	return item
 }
 
-// storedTwins describes the stored events at the moments of some rows.
+// storedTwins describes the stored events near some rows. The keys have the unit that a row names.
 type storedTwins struct {
-	byKey     map[matchKey][]twin
+	bySecond  map[secondKey][]twin
+	byOrder   map[orderKey][]twin                       // the versions of each order, and its purchases from the API
 	ofSkipped map[experiment.EventID]experiment.EventID // the twin of each row that an earlier batch has skipped
-	isClaimed map[experiment.EventID]bool               // the twin stands for a row that has an event ID from its source
+	claims    map[experiment.EventID][]skippedRow       // the rows that each twin stands for
+	isCounted map[experiment.EventID]bool               // the rows of the batch that a file has stored, and that are not voided
 }
 
-// readTwins returns the stored events at the moments of rows, apart from the events whose IDs are in batch.
-func readTwins(ctx context.Context, tx pgx.Tx, rows, batch []eventRow) (twins storedTwins, err error) {
-	samples := slices.SortedFunc(slices.Values(rows), func(a, b eventRow) int { // in the order of the index
-		return cmp.Or(bytes.Compare(a.unit[:], b.unit[:]), a.event.OccurredAt.Compare(b.event.OccurredAt))
+type secondKey struct {
+	unit   experiment.UnitKey
+	second int64
+	fields sharedFields
+}
+
+type orderKey struct {
+	unit  experiment.UnitKey
+	order string
+}
+
+// skippedRow is a row that an earlier batch has skipped.
+type skippedRow struct {
+	at          time.Time
+	hasSourceID bool
+}
+
+func newStoredTwins() storedTwins {
+	return storedTwins{
+		bySecond: map[secondKey][]twin{}, byOrder: map[orderKey][]twin{}, ofSkipped: map[experiment.EventID]experiment.EventID{},
+		claims: map[experiment.EventID][]skippedRow{}, isCounted: map[experiment.EventID]bool{},
+	}
+}
+
+func (s storedTwins) add(unit experiment.UnitKey, t twin) {
+	key := secondKey{unit, t.at.Unix(), t.fields}
+	s.bySecond[key] = append(s.bySecond[key], t)
+	if t.order != "" && t.fields.eventType == experiment.EventPurchase && (t.isVersion || t.isFromAPI()) {
+		s.byOrder[orderKey{unit, t.order}] = append(s.byOrder[orderKey{unit, t.order}], t)
+	}
+}
+
+// listOrderEvents returns the events of the row's order that no file has stored as plain rows, within the clock skew of the row's time.
+func (s storedTwins) listOrderEvents(r eventRow) []twin {
+	return slices.DeleteFunc(slices.Clone(s.byOrder[orderKey{r.unit, r.event.Order}]), func(t twin) bool {
+		return t.at.Sub(r.event.OccurredAt).Abs() > experiment.ClockSkew
 	})
-	samples = slices.CompactFunc(samples, func(a, b eventRow) bool { return momentOf(a) == momentOf(b) })
-	units, times := make([][16]byte, len(samples)), make([]time.Time, len(samples))
-	for i, r := range samples {
-		units[i], times[i] = r.unit, time.Unix(momentOf(r).at, 0)
+}
+
+// listTwins returns the events that a row may repeat, those in the row's second first.
+func (s storedTwins) listTwins(r eventRow) []twin {
+	second, fields := r.event.OccurredAt.Unix(), fieldsOf(r.event)
+	twins := s.bySecond[secondKey{r.unit, second, fields}]
+	if !isOrderRefund(r.event) {
+		return twins
 	}
-	isInBatch := make(map[experiment.EventID]bool, len(batch))
-	for _, r := range batch {
-		isInBatch[r.id] = true
-	}
-	twins = storedTwins{map[matchKey][]twin{}, map[experiment.EventID]experiment.EventID{}, map[experiment.EventID]bool{}}
-	var i int
-	var id, unit [16]byte
-	var e experiment.Event
-	var item, repeats string
-	found, _ := tx.Query(ctx, readMomentsSQL, units, times) //nolint:rowserrcheck // ForEachRow returns the errors.
-	columns := []any{&i, &id, &unit, &e.Type, &e.OccurredAt, &e.Value, &e.ItemsTotal, &e.Discounts, &e.Currency, &e.Order, &item, &repeats}
-	_, err = pgx.ForEachRow(found, columns, func() error {
-		r := samples[i]
-		e.ID, e.Unit = id, r.event.Unit
-		if twinID, isSkipped := parseTwinID(repeats); isSkipped {
-			e.Type = strings.Trim(e.Type, "()")
-			twins.ofSkipped[id], twins.isClaimed[twinID] = twinID, twins.isClaimed[twinID] || !hasContentID(&e, item)
-		} else if !isInBatch[id] {
-			t := twin{id: id, unit: unit, at: e.OccurredAt, order: e.Order, item: item, isOwn: r.unit == unit && !r.isAnonymous}
-			t.hasContentID = t.isOwn && isDerived(id) && hasContentID(&e, item)
-			key := newMatchKey(momentOf(r), &e)
-			twins.byKey[key] = append(twins.byKey[key], t)
+	return slices.Concat(twins, slices.DeleteFunc(s.listOrderEvents(r), func(t twin) bool { return t.fields != fields || t.at.Unix() == second }))
+}
+
+// limitMatch returns the best match that a twin can have with a row, given the skipped rows that the twin stands for. Such a row can be the
+// row r with other columns.
+func (s storedTwins) limitMatch(t twin, r eventRow, origin experiment.IDOrigin) matchLevel {
+	limit := sameEvent
+	for _, c := range s.claims[t.id] {
+		if c.hasSourceID && origin == experiment.IDsFromColumn || s.isCounted[r.id] {
+			return separateEvents
+		} else if !canBeSameTime(c.at, r.event.OccurredAt) {
+			limit = possiblySameEvent
 		}
-		return nil
-	})
-	return twins, err
+	}
+	return limit
 }
 
-func parseTwinID(text string) (experiment.EventID, bool) {
-	if text == "" {
-		return experiment.EventID{}, false
-	}
-	id, err := experiment.ParseEventID(text)
-	return id, err == nil
+// canBeSameTime reports whether two times are equal, or would be equal if a source had not dropped the fraction of one time.
+func canBeSameTime(a, b time.Time) bool {
+	return a.UnixMicro() == b.UnixMicro() || a.Unix() == b.Unix() && (a.Nanosecond() == 0 || b.Nanosecond() == 0)
 }
 
 // matchLevel says whether a row and a twin are the same event.
@@ -170,29 +168,42 @@ const (
 	sameEvent
 )
 
+// hasOtherDetails reports whether the twin and a row differ in an optional field that both have.
+func (t twin) hasOtherDetails(e *experiment.Event) bool {
+	differ := func(a, b string) bool { return a != "" && b != "" && a != b }
+	value := valueOf(e)
+	return differ(t.order, e.Order) || differ(t.item, itemOf(e)) || t.value != nil && value != nil && *t.value != *value
+}
+
 // compareWith returns how well the twin matches a row whose event ID has the given origin.
 func (t twin) compareWith(r eventRow, origin experiment.IDOrigin) matchLevel {
-	differ := func(a, b string) bool { return a != "" && b != "" && a != b }
 	e := r.event
 	isPrecise := !e.OccurredAt.Truncate(coarsestStep).Equal(e.OccurredAt)
 	isSameTime := t.at.UnixMicro() == e.OccurredAt.UnixMicro()
 	isRefundWithoutOrder := e.Order == "" && valueOrZero(e.ItemsTotal) < 0
-	if isRefundWithoutOrder && !hasContentID(e, itemOf(e)) { // A feed with own_refunds derives the ID from the refund's number, and then drops the number.
+	allowsSkew := isOrderRefund(e) && t.order != "" && t.isFromAPI()
+	if isDetachedRefund(e) {
 		origin = experiment.IDsFromColumn
 	}
 	switch {
-	case differ(t.order, e.Order), differ(t.item, itemOf(e)), !isSameTime && t.at.Nanosecond() != 0 && e.OccurredAt.Nanosecond() != 0:
+	case t.hasOtherDetails(e), !allowsSkew && !canBeSameTime(t.at, e.OccurredAt):
 		return separateEvents
-	case origin == experiment.IDsFromColumn && t.isOwn && !t.hasContentID && t.order == e.Order && (isDerived(t.id) || !isDerived(r.id)):
+	case origin == experiment.IDsFromColumn && t.isOwn && !t.hasContentID && t.order == e.Order && (!t.isFromAPI() || !isDerived(r.id)):
 		return separateEvents // The source has given the events different IDs.
 	case isRefundWithoutOrder && t.order != "":
 		return possiblySameEvent // The twin may name an unknown order, and then counts nowhere.
-	case t.hasContentID && isSameTime:
+	case t.hasContentID && isSameTime && (isPrecise || (t.value == nil) == (valueOf(e) == nil)):
 		return sameEvent
-	case e.Order == "" && !isSameTime && isDerived(t.id):
+	case e.Order == "" && !isSameTime && !t.isFromAPI():
 		return possiblySameEvent // A file with fractions of a second can have both events.
 	case isOrderRefund(e) && t.order != "", isPrecise && (origin == experiment.IDsFromContent || e.Order != ""):
 		return sameEvent
 	}
 	return possiblySameEvent
+}
+
+// isDetachedRefund reports whether a refund without an order has an ID that its content does not explain. A feed with own_refunds derives the
+// ID from the refund's number, and then drops the number.
+func isDetachedRefund(e *experiment.Event) bool {
+	return e.Order == "" && valueOrZero(e.ItemsTotal) < 0 && !hasContentID(e, itemOf(e))
 }

@@ -1,0 +1,146 @@
+package loader_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/xpd-platform/xpd/client/csvimport"
+	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/testkit"
+)
+
+// The tests in this file load rows that xpd also has from the API or from a file with other columns.
+
+func timeInJanuary(clock string) time.Time {
+	at, _ := time.Parse(time.RFC3339, "2026-01-02T"+clock+"Z")
+	return at
+}
+
+func (b *fixture) record(e experiment.Event) experiment.EventID {
+	b.t.Helper()
+	e.ID = experiment.EventID(uuid.New())
+	testkit.Must(b.node.Store.Record(b.t.Context(), []experiment.Event{e}))(b.t)
+	return e.ID
+}
+
+func newPurchase(order, user, clock string, total int64) experiment.Event {
+	return experiment.Event{
+		Unit: experiment.Unit{Type: "user", ID: user}, Type: "purchase", OccurredAt: timeInJanuary(clock), ItemsTotal: &total, Currency: "EUR", Order: order,
+	}
+}
+
+func asRatings(valueColumn string) func(*csvimport.Events) {
+	return func(e *csvimport.Events) {
+		e.Type, e.ValueColumn, e.ItemsTotalColumn, e.Currency, e.OrderColumn, e.WholeAmounts = "rating", valueColumn, "", "", "", ""
+	}
+}
+
+func TestEvents_countOnceWithAndWithoutTheirValues(t *testing.T) {
+	t.Parallel()
+	b := newFixture(t)
+	without, with := b.newImportLoader(asRatings("")), b.newImportLoader(asRatings("sum"))
+	without("1,ann,2026-01-02T10:01:02Z,4")
+	b.expectContains(with("1,ann,2026-01-02T10:01:02Z,4"), "added values to 1 stored event")
+	without("1,ann,2026-01-02T10:01:02Z,4")
+	with("1,ann,2026-01-02T10:01:02Z,4")
+	b.record(experiment.Event{Unit: experiment.Unit{Type: "user", ID: "ben"}, Type: "rating", OccurredAt: timeInJanuary("10:01:02"), Value: new(3.0)})
+	without("1,ben,2026-01-02T10:01:02Z,3")
+	b.expectQuery(`SELECT count(*), sum(value) FROM event WHERE type = 'rating'`, "2,7")
+
+	without("1,cem,2026-01-02T00:00:00Z,4") // One file can have both rows for a date.
+	b.expectContains(with("1,cem,2026-01-02T00:00:00Z,4"), "count twice")
+}
+
+func TestEvents_fromABrowserBecomeTrustedIfARowRepeatsThem(t *testing.T) {
+	t.Parallel()
+	b := newFixture(t)
+	b.record(experiment.Event{Unit: experiment.Unit{Type: "user", ID: "ann"}, Type: "rating", OccurredAt: timeInJanuary("10:01:02"), Sender: experiment.SenderUnsignedPage})
+	b.newImportLoader(asRatings(""))("1,ann,2026-01-02T10:01:02Z,")
+	b.expectQuery(`SELECT sender FROM event WHERE type = 'rating'`, fmt.Sprint(int(experiment.SenderServer)))
+}
+
+func TestEvents_loadedAgainVoidTheirDuplicates(t *testing.T) {
+	t.Parallel()
+	b := newFixture(t)
+	load, lines := b.newImportLoader(asRatings("sum")), []string{"1,ann,2026-01-02T10:01:02Z,4", "2,ben,2026-01-02T10:01:02Z,5"}
+	b.newImportLoader(asRatings("sum"), func(e *csvimport.Events) { e.PropertyColumns = []string{"o"} })(lines...)
+	load("2,visitor,2026-01-02T10:01:02Z,5")
+	b.record(experiment.Event{Unit: experiment.Unit{Type: "user", ID: "ann"}, Type: "rating", OccurredAt: timeInJanuary("10:01:02.4"), Value: new(4.0)})
+	testkit.NoError(t, b.node.Store.Alias(t.Context(), experiment.Unit{Type: "user", ID: "visitor"}, experiment.Unit{Type: "user", ID: "ben"}))
+	b.expectContains(load(lines...), "voided 2 events")
+	load(lines...)
+	load("2,visitor,2026-01-02T10:01:02Z,5")
+	b.expectQuery(`SELECT value, properties ->> 'o' FROM event WHERE type = 'rating' ORDER BY value`, "4,1 5,2")
+}
+
+func TestEvents_withoutATimeGetAWarningIfOtherColumnsRepeatThem(t *testing.T) {
+	t.Parallel()
+	b := newFixture(t)
+	loaders := map[string]orderLoader{}
+	for _, name := range []string{"plain", "order", "id"} {
+		loaders[name] = b.newImportLoader(func(e *csvimport.Events) {
+			e.OccurredAtColumn, e.OrderColumn, e.IDColumn = "", map[string]string{"order": "o"}[name], map[string]string{"id": "o"}[name]
+		})
+	}
+	for first, loadFirst := range loaders {
+		for second, loadSecond := range loaders {
+			loadFirst(fmt.Sprintf("%s%s,%[1]s%[2]s,,5", first, second))
+			remarks := loadSecond(fmt.Sprintf("%s%s,%[1]s%[2]s,,5", first, second)) + loadFirst(fmt.Sprintf("2%s%s,%[1]s%[2]s,,6", first, second))
+			if strings.Contains(remarks, "count twice") != (first != second) {
+				t.Errorf("%s, then %s: the remarks are %q", first, second, remarks)
+			}
+		}
+	}
+}
+
+func TestOrders_fromTheAPIAndFromAFile(t *testing.T) {
+	t.Parallel()
+	b := newFixture(t)
+	load := b.newImportLoader(func(e *csvimport.Events) { e.PropertyColumns = []string{"u"} })
+	ofOrder := func(id string) string {
+		return `SELECT items_total, properties ->> 'u' FROM event WHERE type = 'purchase' AND order_id = '` + id + `' ORDER BY received_at`
+	}
+
+	b.record(newPurchase("corrected", "ann", "10:01:02", 500))
+	b.record(newPurchase("corrected", "ann", "10:03:00", 300))
+	b.expectContains(load("corrected,ann,2026-01-02T10:01:00Z,5"), "repeats a total that the application has corrected")
+	b.expectQuery(ofOrder("corrected"), "500,ann 300,")
+
+	b.record(newPurchase("changed", "ben", "10:01:02", 500))
+	b.expectContains(load("changed,ben,2026-01-02T10:01:04Z,4"), "added properties to 1 stored event")
+	b.expectQuery(ofOrder("changed"), "500,ben 400,ben")
+
+	b.record(newPurchase("free", "cem", "10:01:02", 0))
+	load("free,cem,2026-01-02T10:01:00Z,0")
+	b.expectQuery(ofOrder("free"), "0,cem")
+
+	wrong := b.record(newPurchase("wrong", "dan", "10:01:02", 500))
+	load("wrong,dan,2026-01-02T10:01:00Z,5")
+	testkit.NoError(t, b.node.Store.VoidEvent(t.Context(), wrong))
+	load("wrong,dan,2026-01-02T10:01:00Z,5")
+	b.expectQuery(ofOrder("wrong"), "")
+
+	b.record(newPurchase("refunded", "eva", "10:01:02.003", -100))
+	load("refunded,eva,2026-01-02T10:01:02.001Z,-1")
+	b.expectContains(load("refunded,eva,2026-01-02T10:02:00Z,-1"), "count twice")
+	b.expectQuery(ofOrder("refunded"), "-100,eva -100,eva")
+
+	b.newImportLoader(func(e *csvimport.Events) { e.ChangedAtColumn = "at" })("versioned,fay,2026-01-02T10:01:02Z,5")
+	b.expectContains(load("versioned,fay,2026-01-02T10:01:02Z,5"), "only if the versions have them")
+}
+
+func TestEvents_ownRefundsApplyToStoredRefunds(t *testing.T) {
+	t.Parallel()
+	b := newFixture(t)
+	b.startRunner()
+	b.applyFeed(purchases)
+	load := b.newFeedLoader()
+	load("C1,ann,2026-01-02T10:01:02Z,-3")
+	b.applyFeed(strings.Replace(purchases, "order: o", "order: o, own_refunds: true", 1))
+	load("C1,ann,2026-01-02T10:01:02Z,-3", "C2,ann,2026-01-02T11:01:02Z,-4")
+	b.expectQuery(`SELECT sum(items_total), count(order_id) FROM event WHERE type = 'purchase'`, "-700,0")
+}
