@@ -118,6 +118,8 @@ func TestOrders_fromTheAPIAndFromAFile(t *testing.T) {
 	load("free,cem,2026-01-02T10:01:00Z,0")
 	b.expectQuery(ofOrder("free"), "0,cem")
 
+	b.expectContains(load("unknown,cem,2026-01-02T11:01:00Z,0", "changed,ben,2026-01-02T11:01:00Z,0"), `order "unknown": the only total is 0`)
+
 	wrong := b.record(newPurchase("wrong", "dan", "10:01:02", 500))
 	load("wrong,dan,2026-01-02T10:01:00Z,5")
 	testkit.NoError(t, b.node.Store.VoidEvent(t.Context(), wrong))

@@ -128,6 +128,11 @@ func (b eventBatch) storePlainEvents(ctx context.Context, tx pgx.Tx, now time.Ti
 	if err != nil {
 		return result, err
 	}
+	free, err := b.warnOfFreeOrders(ctx, tx)
+	if err != nil {
+		return result, err
+	}
+	result.Remarks = append(result.Remarks, free...)
 	if result.Inserted = max(0, int(inserted)-len(voided)); result.Inserted < len(b.rows) && b.file.IDs != experiment.IDsFromSender {
 		notes, err := b.compareSkippedRows(ctx, tx, corrections.copies)
 		if err != nil {

@@ -113,3 +113,34 @@ func addOrderProperties(ctx context.Context, tx pgx.Tx, repeated, corrections, o
 	versioned, err := compareProperties(ctx, tx, ofVersions)
 	return slices.Concat(notes, corrected.added.describe(addedPropertiesNote), versioned.added.describe(versionPropertiesWarning)), err
 }
+
+// freeOrdersSQL returns the order IDs in $1 whose only total is 0, among the events of the units $2 and their merged IDs. Like ownTotalsSQL,
+// it reads each unit once.
+const freeOrdersSQL = `
+WITH batch AS MATERIALIZED (
+	SELECT order_id, coalesce(other.unit_key, own.unit_key) AS unit_key FROM unnest($1::text[], $2::uuid[]) own (order_id, unit_key)
+	LEFT JOIN LATERAL (SELECT o.unit_key FROM alias m JOIN alias o USING (person) WHERE m.unit_key = own.unit_key OFFSET 0) other ON true
+)
+SELECT ARRAY(
+	SELECT e.order_id FROM event e
+	WHERE e.unit_key = ANY (ARRAY(SELECT unit_key FROM batch)) AND e.type = 'purchase' AND e.items_total >= 0 AND ((e.order_id, e.unit_key) IN (TABLE batch)) IS TRUE
+	GROUP BY 1 HAVING count(*) = 1 AND max(e.items_total) = 0
+	ORDER BY 1)`
+
+// warnOfFreeOrders returns a warning on the stored batch's totals of 0 that cancel nothing. A table often gives its cancelled orders such a total.
+func (b eventBatch) warnOfFreeOrders(ctx context.Context, tx pgx.Tx) ([]string, error) {
+	var orders, free []string
+	var units [][16]byte
+	for _, r := range b.rows {
+		if b.file.IDs != experiment.IDsFromSender && tables.IsOrderTotal(r.event) && *r.event.ItemsTotal == 0 {
+			orders, units = append(orders, r.event.Order), append(units, r.unit)
+		}
+	}
+	if len(orders) == 0 {
+		return nil, nil
+	}
+	if err := tx.QueryRow(ctx, freeOrdersSQL, orders, units).Scan(&free); err != nil {
+		return nil, fmt.Errorf("find the free orders: %w", err)
+	}
+	return describeOrders(free, "the only total is 0, so the order counts as a free order; if the order is cancelled, load it with --changed-at-column"), nil
+}
