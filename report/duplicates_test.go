@@ -63,8 +63,11 @@ func TestReport_warnsOfSuspectedDuplicates(t *testing.T) {
 		s.importEvents(t, newRoundsEvent(user, at.Add(2*time.Second), 1))
 	}
 	expect(purchases, content.SuspectedDuplicates{Event: "rounds", Events: 13, Units: 30})
+	s.importEvents(t, changedAt(order(users[6], "7", 0, 100), at), order(users[6], "", time.Second, 100)) // a table and an application
+	purchases.Events++
+	expect(purchases, content.SuspectedDuplicates{Event: "rounds", Events: 13, Units: 30})
 	r := s.readCurrentReport()
-	expectText(t, r, `In a sample of 30 units, xpd seems to have 13 events of the type "rounds" from both`, "another buyer than the application for 1 order")
+	expectText(t, r, `In a sample of 30 units, xpd seems to have 13 events of the type "rounds" from two sources`, "another buyer than the application for 1 order")
 	if !slices.Contains(r.Gist().Troubles, "events may count twice") {
 		t.Errorf("the summary has the problems %q", r.Gist().Troubles)
 	}

@@ -131,7 +131,27 @@ func TestOrders_fromTheAPIAndFromAFile(t *testing.T) {
 	b.expectContains(load("refunded,eva,2026-01-02T10:02:00Z,-1"), "count twice")
 	b.expectQuery(ofOrder("refunded"), "-100,eva -100,eva")
 
-	b.newImportLoader(func(e *csvimport.Events) { e.ChangedAtColumn = "at" })("versioned,fay,2026-01-02T10:01:02Z,5")
+	b.record(newPurchase("dated", "gus", "15:01:02", 500))
+	b.record(newPurchase("dated", "gus", "16:01:02", -100))
+	load("dated,gus,2026-01-02T00:00:00Z,5", "dated,gus,2026-01-02T00:00:00Z,-1")
+	b.expectQuery(ofOrder("dated"), "500,gus -100,gus")
+
+	loadVersions := b.newImportLoader(func(e *csvimport.Events) { e.ChangedAtColumn = "at" })
+	for order, loadOrder := range map[string]orderLoader{"discounted": load, "discounted-version": loadVersions} {
+		discounted := newPurchase(order, "hal", "10:01:02", 500)
+		discounted.Discounts = new(int64(100))
+		b.record(discounted)
+		loadOrder(order + ",hal,2026-01-02T10:01:00Z,5")
+		b.expectQuery(`SELECT discounts FROM event WHERE order_id = '`+order+`'`, "100 100")
+	}
+	b.expectContains(load("discounted,hal,2026-01-02T10:01:00Z,4"), "loses the discounts")
+
+	loadVersions("erased,ida,2026-01-02T10:01:02Z,5")
+	testkit.Must(b.node.Store.ForgetUnit(t.Context(), experiment.Unit{Type: "user", ID: "ida"}))(t)
+	b.expectContains(load("erased,pseudonym,2026-01-02T10:01:02Z,5"), "under an erased buyer")
+	b.expectQuery(ofOrder("erased"), "")
+
+	loadVersions("versioned,fay,2026-01-02T10:01:02Z,5")
 	b.expectContains(load("versioned,fay,2026-01-02T10:01:02Z,5"), "only if the versions have them")
 }
 

@@ -6,7 +6,7 @@ import (
 	"github.com/xpd-platform/xpd/internal/words"
 )
 
-// SuspectedDuplicates says that files have stored events which xpd also seems to have from another source. The counts describe a sample of
+// SuspectedDuplicates says that files or tables have stored events which xpd also seems to have from another source. The counts describe a sample of
 // the exposed units.
 //
 //openapi:inline
@@ -20,8 +20,8 @@ type SuspectedDuplicates struct {
 func (d SuspectedDuplicates) warnings() (out []string) {
 	sample := "In a sample of " + words.CountNoun(d.Units, "unit")
 	if d.Events > 0 {
-		out = append(out, fmt.Sprintf("%s, xpd seems to have %s of the type %q from both a file and another source. Metrics count such an event twice. "+
-			"Load the file again, which voids the copies that xpd can identify, and void any other copies.", sample, words.CountNoun(d.Events, "event"), d.Event))
+		out = append(out, fmt.Sprintf("%s, xpd seems to have %s of the type %q from two sources, such as a file or a table and the API. Metrics count such "+
+			"an event twice. Give purchases their order IDs. Load a file again, which voids the copies that xpd can identify, and void any other copies.", sample, words.CountNoun(d.Events, "event"), d.Event))
 	}
 	if d.OtherBuyer > 0 {
 		out = append(out, fmt.Sprintf("%s, a file names another buyer than the application for %s. Such an order counts for both buyers. "+

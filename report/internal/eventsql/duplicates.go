@@ -12,20 +12,20 @@ import (
 )
 
 // An import skips the rows that repeat stored events. It cannot see an event that arrives later, a later merge of IDs, or a timestamp that differs
-// by seconds. The check in this file finds the resulting pairs, whatever their order of arrival.
+// by seconds. A trigger cannot see a purchase event that lacks the order ID. The check in this file finds the resulting pairs, whatever their order of arrival.
 
 const (
 	// isStoredFileRowSQL is isFileRowSQL for a row of the event table.
 	isStoredFileRowSQL = `(created_at IS NULL AND NOT ` + ordertable.NotFromFileSQL + ` AND NOT ` + ordertable.FromTableSQL + `)`
 
-	// hasFileRowsSQL looks for imported events of the types $1 in a sample of about 500 pages, which is cheaper than a sample of units.
-	hasFileRowsSQL = `
+	// hasRowsSQL looks for the rows of files and tables, among the events of the types $1 in a sample of about 500 pages, which is cheaper than a sample of units.
+	hasRowsSQL = `
 SELECT EXISTS (
 	SELECT FROM event TABLESAMPLE SYSTEM (least(100, 100.0 * 500 * 8192 / greatest(1, ` + eventBytesSQL + `))) REPEATABLE (1)
-	WHERE type = ANY ($1) AND ` + isStoredFileRowSQL + `) AS found`
+	WHERE type = ANY ($1) AND (` + isStoredFileRowSQL + ` OR ` + ordertable.FromTableSQL + `)) AS found`
 
 	// sampledEventsSQL selects the latest events of the types $2 between the times $3 and $4, for a sample of the units of the run $1. The
-	// events have arrived by the time $5, and $6 is the clock skew. The result omits each event for which an import has skipped a row.
+	// events have arrived by the time $5, and $6 is the clock skew.
 	sampledEventsSQL = `
 WITH unit_sample AS MATERIALIZED (
 	SELECT DISTINCT coalesce(m.person, x.unit_key) AS person
@@ -41,8 +41,9 @@ WITH unit_sample AS MATERIALIZED (
 	) e
 )
 SELECT (SELECT count(*) FROM unit_sample) AS units, person, unit_key, type, occurred_at, value, coalesce(items_total, 0) AS items_total,
-	coalesce(discounts, 0) AS discounts, coalesce(currency::text, '') AS currency, coalesce(order_id, '') AS order_id,
-	coalesce(properties ->> 'item', '') AS item, ` + isStoredFileRowSQL + ` AS is_file_row,
+	coalesce(currency::text, '') AS currency, coalesce(order_id, '') AS order_id,
+	coalesce(properties ->> 'item', '') AS item, ` + isStoredFileRowSQL + ` AS is_file_row, ` + ordertable.FromTableSQL + ` AS is_version,
+	id::text IN (SELECT properties ->> 'repeats_event' FROM sample WHERE properties ->> 'repeats_event' IS NOT NULL) AS has_skipped_row,
 	(items_total > 0) IS TRUE AND order_id IS NOT NULL AND ` + ordertable.NotFromFileSQL + ` AND EXISTS (
 		SELECT FROM event e
 		WHERE e.order_id = sample.order_id AND ` + ordertable.IndexedSQL + ` AND e.type = 'purchase' AND e.unit_key <> ALL (ids) AND ` + isStoredFileRowSQL + `
@@ -51,7 +52,7 @@ SELECT (SELECT count(*) FROM unit_sample) AS units, person, unit_key, type, occu
 			AND (SELECT type FROM unit WHERE key = e.unit_key) = (SELECT type FROM unit WHERE key = sample.unit_key)
 		OFFSET 0) AS has_other_buyer
 FROM sample
-WHERE type = ANY ($2) AND id::text NOT IN (SELECT properties ->> 'repeats_event' FROM sample WHERE properties ->> 'repeats_event' IS NOT NULL)
+WHERE type = ANY ($2)
 ORDER BY occurred_at, id`
 )
 
@@ -61,31 +62,36 @@ type sampledEvent struct {
 	Type, Currency, OrderID, Item string
 	OccurredAt                    time.Time
 	Value                         *float64
-	ItemsTotal, Discounts         int64
-	IsFileRow, HasOtherBuyer      bool
+	ItemsTotal                    int64
+	IsFileRow, IsVersion          bool
+	HasSkippedRow, HasOtherBuyer  bool
 }
 
-// mayRepeat reports whether the row of a file may be the event other, which has the same user and type.
+// mayRepeat reports whether the row of a file or a table may be the event other, which has the same user and type.
 func (row *sampledEvent) mayRepeat(other *sampledEvent) bool {
 	differ := func(a, b string) bool { return a != "" && b != "" && a != b }
 	switch {
-	case row.ItemsTotal != other.ItemsTotal, row.Discounts != other.Discounts, row.Currency != other.Currency:
+	case row == other, row.ItemsTotal != other.ItemsTotal, row.Currency != other.Currency:
 		return false
 	case differ(row.OrderID, other.OrderID), differ(row.Item, other.Item), row.Value != nil && other.Value != nil && *row.Value != *other.Value:
 		return false
 	case row.OrderID != "" && other.OrderID != "" && row.ItemsTotal >= 0: // An order counts once.
 		return false
-	case other.IsFileRow: // One file can have equal events of one ID.
+	case other.HasSkippedRow && row.Type != experiment.EventPurchase && row.OccurredAt.Unix() != other.OccurredAt.Unix():
+		return false // The file has another row for that event.
+	case row.IsFileRow && other.IsFileRow: // One file can have equal events of one ID.
 		return row.UnitKey != other.UnitKey && row.OccurredAt.Unix() == other.OccurredAt.Unix()
+	case row.OrderID != "" && other.OrderID != "":
+		return row.OccurredAt.Sub(other.OccurredAt).Abs() <= 24*time.Hour
 	}
 	return row.OccurredAt.Sub(other.OccurredAt).Abs() <= experiment.ClockSkew
 }
 
 // duplicateCounts describes the sampled events of one type.
 type duplicateCounts struct {
-	fileRows, otherBuyer int64
-	likely               int64 // the pairs of purchases, and the pairs within one second
-	near                 int64 // the other pairs
+	rows, otherBuyer int64
+	likely           int64 // the pairs of purchases, and the pairs within one second
+	near             int64 // the other pairs
 }
 
 // add counts the events that one user has of one type. Each event is in at most one pair.
@@ -95,10 +101,10 @@ func (c *duplicateCounts) add(events []*sampledEvent) {
 		if row.HasOtherBuyer && !slices.ContainsFunc(events, func(e *sampledEvent) bool { return e.OrderID == row.OrderID && e.ItemsTotal == 0 }) {
 			hasOtherBuyer[row.OrderID] = true
 		}
-		if !row.IsFileRow {
+		if !row.IsFileRow && !row.IsVersion {
 			continue
 		}
-		c.fileRows++
+		c.rows++
 		others := slices.DeleteFunc(slices.Clone(events), func(e *sampledEvent) bool { return isPaired[row] || isPaired[e] || !row.mayRepeat(e) })
 		if len(others) == 0 {
 			continue
@@ -117,7 +123,7 @@ func (c *duplicateCounts) add(events []*sampledEvent) {
 // countSuspects ignores a few near pairs, because a user can be active at the moment at which a backfill ends and the live events begin.
 func (c *duplicateCounts) countSuspects() int64 {
 	const oneIn = 10
-	if c.near*oneIn < c.fileRows {
+	if c.near*oneIn < c.rows {
 		return c.likely
 	}
 	return c.likely + c.near
@@ -126,7 +132,7 @@ func (c *duplicateCounts) countSuspects() int64 {
 // FindSuspectedDuplicates returns the event types of e's metrics whose imported events since a time seem to repeat other events.
 func (s Scope) FindSuspectedDuplicates(ctx context.Context, e experiment.Experiment, since time.Time) (found []content.SuspectedDuplicates, err error) {
 	types := listEventTypes(e)
-	imported, err := collect[struct{ Found bool }](ctx, s.postgresQuery(types), "look for imported events", hasFileRowsSQL)
+	imported, err := collect[struct{ Found bool }](ctx, s.postgresQuery(types), "look for imported events", hasRowsSQL)
 	if err != nil || !imported[0].Found {
 		return nil, err
 	}

@@ -47,7 +47,7 @@ ORDER BY 1, 2, 3;
 
 SELECT EXISTS (
   SELECT FROM event TABLESAMPLE SYSTEM (least(100, 100.0 * 500 * 8192 / greatest(1, (SELECT sum(heap_bytes)::bigint FROM event_partition)))) REPEATABLE (1)
-  WHERE type = ANY ($1) AND (created_at IS NULL AND NOT (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0') AND NOT (substr(id::text, 15, 1) = '5' AND substr(id::text, 20, 1) = '1'))) AS found;
+  WHERE type = ANY ($1) AND ((created_at IS NULL AND NOT (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0') AND NOT (substr(id::text, 15, 1) = '5' AND substr(id::text, 20, 1) = '1')) OR (substr(id::text, 15, 1) = '5' AND substr(id::text, 20, 1) = '1'))) AS found;
 
 SELECT event, u.type AS unit_type, count(*) AS events, coalesce(
     (SELECT l.unit_type FROM run r JOIN experiment e ON e.id = r.experiment_id JOIN layer l ON l.id = e.layer_id WHERE r.id = $1), '') AS expected

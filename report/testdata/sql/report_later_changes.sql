@@ -144,31 +144,3 @@ FROM (
       WHERE coalesce(unit.treatment, -1) >= 0) unit) unit
 ) unit
 GROUP BY period, treatment, currency, is_capped;
-
--- $5 = infinity, $6 = 5m0s
-WITH unit_sample AS MATERIALIZED (
-  SELECT DISTINCT coalesce(m.person, x.unit_key) AS person
-  FROM (SELECT unit_key FROM (SELECT unit_key, run_id FROM exposure ORDER BY unit_key, run_id LIMIT 100000) low WHERE run_id = $1 LIMIT 1000) x
-  LEFT JOIN LATERAL (SELECT person FROM alias WHERE unit_key = x.unit_key OFFSET 0) m ON true
-), sample AS MATERIALIZED (
-  SELECT person, ids, e.* FROM unit_sample
-  CROSS JOIN LATERAL (SELECT ARRAY(SELECT unit_key FROM alias WHERE person = unit_sample.person UNION SELECT unit_sample.person) AS ids OFFSET 0) merged
-  CROSS JOIN LATERAL unnest(ids) AS own (key)
-  CROSS JOIN LATERAL (
-    SELECT * FROM event WHERE unit_key = own.key AND occurred_at BETWEEN $3 AND $4 AND btrim(type, '()') = ANY ($2) AND received_at <= $5
-    ORDER BY occurred_at DESC LIMIT 100
-  ) e
-)
-SELECT (SELECT count(*) FROM unit_sample) AS units, person, unit_key, type, occurred_at, value, coalesce(items_total, 0) AS items_total,
-  coalesce(discounts, 0) AS discounts, coalesce(currency::text, '') AS currency, coalesce(order_id, '') AS order_id,
-  coalesce(properties ->> 'item', '') AS item, (created_at IS NULL AND NOT (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0') AND NOT (substr(id::text, 15, 1) = '5' AND substr(id::text, 20, 1) = '1')) AS is_file_row,
-  (items_total > 0) IS TRUE AND order_id IS NOT NULL AND (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0') AND EXISTS (
-  SELECT FROM event e
-  WHERE e.order_id = sample.order_id AND get_byte(uuid_send(e.id), 6) / 16 = 5 AND e.type = 'purchase' AND e.unit_key <> ALL (ids) AND (created_at IS NULL AND NOT (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0') AND NOT (substr(id::text, 15, 1) = '5' AND substr(id::text, 20, 1) = '1'))
-    AND (e.items_total, e.currency) = (sample.items_total, sample.currency) AND e.received_at <= $5
-    AND e.occurred_at BETWEEN sample.occurred_at - $6::interval AND sample.occurred_at + $6::interval
-    AND (SELECT type FROM unit WHERE key = e.unit_key) = (SELECT type FROM unit WHERE key = sample.unit_key)
-    OFFSET 0) AS has_other_buyer
-FROM sample
-WHERE type = ANY ($2) AND id::text NOT IN (SELECT properties ->> 'repeats_event' FROM sample WHERE properties ->> 'repeats_event' IS NOT NULL)
-ORDER BY occurred_at, id;

@@ -10,10 +10,16 @@ import (
 
 // A row's twin is a stored event of the same user with the row's type, time and amounts, but with another event ID. An event gets another ID
 // if the event came through the API, if a file is loaded with other columns, or if the source has given the row to another ID of the user.
-// An application rarely gives an event exactly the time that its table has, so the times of an order's events may differ by the clock skew.
+// An application rarely gives an event exactly the time that its table has, so the times of an order's events may differ.
 
 // coarsestStep divides every date in any time zone, and every full hour. Separate events often share such a timestamp.
 const coarsestStep = 15 * time.Minute
+
+// sameDayWithin is the largest difference between the times of one refund in two sources, and between a date and a time on that day.
+const sameDayWithin = 24 * time.Hour
+
+// isPrecise reports whether a timestamp is unlikely to be a date or an hour.
+func isPrecise(at time.Time) bool { return !at.Truncate(coarsestStep).Equal(at) }
 
 // twinProperty has the ID of the twin of a skipped row. Such a row is stored as a voided event, so that later batches know the pair.
 const twinProperty = "repeats_event"
@@ -26,6 +32,14 @@ type sharedFields struct {
 
 func fieldsOf(e *experiment.Event) sharedFields {
 	return sharedFields{e.Type, e.Currency, valueOrZero(e.ItemsTotal), valueOrZero(e.Discounts)}
+}
+
+// matchAmountsOf reports whether a row has these amounts, apart from discounts that the row does not state.
+func (f sharedFields) matchAmountsOf(e *experiment.Event) bool {
+	if e.Discounts == nil {
+		f.discounts = 0
+	}
+	return f == fieldsOf(e)
 }
 
 // valueOf returns a copy of the value by which e is compared. Files give purchases no value.
@@ -123,10 +137,12 @@ func (s storedTwins) add(unit experiment.UnitKey, t twin) {
 	}
 }
 
-// listOrderEvents returns the events of the row's order that no file has stored as plain rows, within the clock skew of the row's time.
+// listOrderEvents returns the events of the row's order that no file has stored as plain rows, and that are close enough to the row's time.
 func (s storedTwins) listOrderEvents(r eventRow) []twin {
 	return slices.DeleteFunc(slices.Clone(s.byOrder[orderKey{r.unit, r.event.Order}]), func(t twin) bool {
-		return t.at.Sub(r.event.OccurredAt).Abs() > experiment.ClockSkew
+		later := t.at.Sub(r.event.OccurredAt)
+		isOnThatDay := t.fields.matchAmountsOf(r.event) && !isPrecise(r.event.OccurredAt) && later > 0
+		return later.Abs() > experiment.ClockSkew && (later.Abs() > sameDayWithin || !isOrderRefund(r.event) && !isOnThatDay)
 	})
 }
 
@@ -137,7 +153,9 @@ func (s storedTwins) listTwins(r eventRow) []twin {
 	if !isOrderRefund(r.event) {
 		return twins
 	}
-	return slices.Concat(twins, slices.DeleteFunc(s.listOrderEvents(r), func(t twin) bool { return t.fields != fields || t.at.Unix() == second }))
+	return slices.Concat(twins, slices.DeleteFunc(s.listOrderEvents(r), func(t twin) bool {
+		return !t.fields.matchAmountsOf(r.event) || t.fields == fields && t.at.Unix() == second
+	}))
 }
 
 // limitMatch returns the best match that a twin can have with a row, given the skipped rows that the twin stands for. Such a row can be the
@@ -178,7 +196,6 @@ func (t twin) hasOtherDetails(e *experiment.Event) bool {
 // compareWith returns how well the twin matches a row whose event ID has the given origin.
 func (t twin) compareWith(r eventRow, origin experiment.IDOrigin) matchLevel {
 	e := r.event
-	isPrecise := !e.OccurredAt.Truncate(coarsestStep).Equal(e.OccurredAt)
 	isSameTime := t.at.UnixMicro() == e.OccurredAt.UnixMicro()
 	isRefundWithoutOrder := e.Order == "" && valueOrZero(e.ItemsTotal) < 0
 	allowsSkew := isOrderRefund(e) && t.order != "" && t.isFromAPI()
@@ -192,11 +209,11 @@ func (t twin) compareWith(r eventRow, origin experiment.IDOrigin) matchLevel {
 		return separateEvents // The source has given the events different IDs.
 	case isRefundWithoutOrder && t.order != "":
 		return possiblySameEvent // The twin may name an unknown order, and then counts nowhere.
-	case t.hasContentID && isSameTime && (isPrecise || (t.value == nil) == (valueOf(e) == nil)):
+	case t.hasContentID && isSameTime && (isPrecise(e.OccurredAt) || (t.value == nil) == (valueOf(e) == nil)):
 		return sameEvent
 	case e.Order == "" && !isSameTime && !t.isFromAPI():
 		return possiblySameEvent // A file with fractions of a second can have both events.
-	case isOrderRefund(e) && t.order != "", isPrecise && (origin == experiment.IDsFromContent || e.Order != ""):
+	case isOrderRefund(e) && t.order != "", isPrecise(e.OccurredAt) && (origin == experiment.IDsFromContent || e.Order != ""):
 		return sameEvent
 	}
 	return possiblySameEvent

@@ -42,24 +42,27 @@ type span struct {
 	since, until time.Time
 }
 
-// spanOf returns the second of a row, with a margin for the clock skew if the row belongs to an order. A refund's margin also covers the
-// skipped rows that have taken the refund's twins.
-func (f EventFile) spanOf(r eventRow) span {
-	var margin time.Duration
-	if isOrderRefund(r.event) {
-		margin = 2 * experiment.ClockSkew
-	} else if r.event.Order != "" && !f.isVersion(r.event) {
-		margin = experiment.ClockSkew
+// spanOf returns the second of a row, with margins if the row belongs to an order. A refund's margins also cover the skipped rows that have
+// taken the refund's twins.
+func spanOf(r eventRow) span {
+	var before, after time.Duration
+	switch {
+	case isOrderRefund(r.event):
+		before, after = 2*sameDayWithin, 2*sameDayWithin
+	case r.event.Order != "" && isPrecise(r.event.OccurredAt):
+		before, after = experiment.ClockSkew, experiment.ClockSkew
+	case r.event.Order != "":
+		before, after = experiment.ClockSkew, sameDayWithin
 	}
 	second := r.event.OccurredAt.Truncate(time.Second)
-	return span{r, second.Add(-margin), second.Add(time.Second + margin)}
+	return span{r, second.Add(-before), second.Add(time.Second + after)}
 }
 
 // listSpans returns the spans of rows in the order of the index. It joins overlapping spans, so that no event is read twice.
-func (f EventFile) listSpans(rows []eventRow) []span {
+func listSpans(rows []eventRow) []span {
 	spans := make([]span, len(rows))
 	for i, r := range rows {
-		spans[i] = f.spanOf(r)
+		spans[i] = spanOf(r)
 	}
 	slices.SortFunc(spans, func(a, b span) int {
 		return cmp.Or(bytes.Compare(a.row.unit[:], b.row.unit[:]), a.since.Compare(b.since))
@@ -77,7 +80,7 @@ func (f EventFile) listSpans(rows []eventRow) []span {
 
 // readTwins returns the stored events in the spans of some of the batch's rows.
 func (b eventBatch) readTwins(ctx context.Context, tx pgx.Tx, rows []eventRow) (storedTwins, error) {
-	spans := b.file.listSpans(rows)
+	spans := listSpans(rows)
 	units, since, until := make([][16]byte, len(spans)), make([]time.Time, len(spans)), make([]time.Time, len(spans))
 	for i, s := range spans {
 		units[i], since[i], until[i] = s.row.unit, s.since, s.until

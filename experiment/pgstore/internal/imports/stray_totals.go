@@ -1,0 +1,78 @@
+package imports
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/experiment/pgstore/internal/tables"
+	"github.com/xpd-platform/xpd/internal/ordertable"
+)
+
+// This file finds the plain totals of a file that would start an order although they only describe a change.
+
+// erasedOrdersSQL returns the zero-based indexes of the anonymous order IDs $1 that have a total within $3 of the times $2.
+const erasedOrdersSQL = `
+SELECT ARRAY(
+	SELECT i - 1 FROM unnest($1::text[], $2::timestamptz[]) WITH ORDINALITY batch (order_id, at, i)
+	WHERE EXISTS (
+		SELECT FROM event e
+		WHERE e.order_id = batch.order_id AND ` + fromFileSQL + ` AND e.items_total >= 0 AND e.occurred_at BETWEEN at - $3::interval AND at + $3::interval
+		OFFSET 0)
+	ORDER BY 1)`
+
+// findErasedOrders marks the plain totals whose orders have stayed with erased buyers, and returns their order IDs. Such a row would start a
+// second order, which would then get the later versions and refunds.
+func (b eventBatch) findErasedOrders(ctx context.Context, tx pgx.Tx, isMarked map[experiment.EventID]bool) (orders []string, err error) {
+	rows := slices.DeleteFunc(slices.Clone(b.rows), func(r eventRow) bool { return !tables.IsOrderTotal(r.event) || b.file.isVersion(r.event) })
+	if len(rows) == 0 || b.file.IDs == experiment.IDsFromSender {
+		return nil, nil
+	}
+	ids, times := make([]string, len(rows)), make([]time.Time, len(rows))
+	for i, r := range rows {
+		ids[i], times[i] = ordertable.AnonymousID(r.event.Unit.Type, r.event.Order), r.event.OccurredAt
+	}
+	var found []int
+	if err := tx.QueryRow(ctx, erasedOrdersSQL, ids, times, sameDayWithin).Scan(&found); err != nil {
+		return nil, fmt.Errorf("find the orders of erased buyers: %w", err)
+	}
+	for _, i := range found {
+		orders, isMarked[rows[i].id] = append(orders, rows[i].event.Order), true
+	}
+	return orders, nil
+}
+
+// freeOrdersSQL returns the order IDs in $1 whose only total is 0, among the events of the units $2 and their merged IDs. Like ownTotalsSQL,
+// it reads each unit once.
+const freeOrdersSQL = `
+WITH batch AS MATERIALIZED (
+	SELECT order_id, coalesce(other.unit_key, own.unit_key) AS unit_key FROM unnest($1::text[], $2::uuid[]) own (order_id, unit_key)
+	LEFT JOIN LATERAL (SELECT o.unit_key FROM alias m JOIN alias o USING (person) WHERE m.unit_key = own.unit_key OFFSET 0) other ON true
+)
+SELECT ARRAY(
+	SELECT e.order_id FROM event e
+	WHERE e.unit_key = ANY (ARRAY(SELECT unit_key FROM batch)) AND e.type = 'purchase' AND e.items_total >= 0 AND ((e.order_id, e.unit_key) IN (TABLE batch)) IS TRUE
+	GROUP BY 1 HAVING count(*) = 1 AND max(e.items_total) = 0
+	ORDER BY 1)`
+
+// warnOfFreeOrders returns a warning on the stored batch's totals of 0 that cancel nothing. A table often gives its cancelled orders such a total.
+func (b eventBatch) warnOfFreeOrders(ctx context.Context, tx pgx.Tx) ([]string, error) {
+	var orders, free []string
+	var units [][16]byte
+	for _, r := range b.rows {
+		if b.file.IDs != experiment.IDsFromSender && tables.IsOrderTotal(r.event) && *r.event.ItemsTotal == 0 {
+			orders, units = append(orders, r.event.Order), append(units, r.unit)
+		}
+	}
+	if len(orders) == 0 {
+		return nil, nil
+	}
+	if err := tx.QueryRow(ctx, freeOrdersSQL, orders, units).Scan(&free); err != nil {
+		return nil, fmt.Errorf("find the free orders: %w", err)
+	}
+	return describeOrders(free, "the only total is 0, so the order counts as a free order; if the order is cancelled, load it with --changed-at-column"), nil
+}
