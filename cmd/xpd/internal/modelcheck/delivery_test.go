@@ -31,6 +31,7 @@ func (f *fixture) deliver(messages map[channel][]message) {
 	f.recordUnsigned(messages[viaBrowser])
 	f.shop.write(messages)
 	f.importCSV(messages[viaCSV], fileColumns())
+	f.importCSV(messages[viaExport], fileColumns())
 	f.importJSON(messages[viaJSON])
 	versions := fileColumns()
 	versions.ChangedAtColumn = "sent"

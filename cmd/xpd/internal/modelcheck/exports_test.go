@@ -43,7 +43,7 @@ func (s *sender) chooseSkew() time.Duration {
 }
 
 func (s *sender) export(m message, round int) {
-	m.via, m.round = viaCSV, round
+	m.via, m.round = viaExport, round
 	s.messages = append(s.messages, m)
 }
 

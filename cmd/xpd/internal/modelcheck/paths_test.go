@@ -44,9 +44,10 @@ const (
 	viaQueue   channel = "SDK queue" // requests with stamps, which are late, repeated and reordered
 	viaBrowser channel = "browser"   // unsigned events
 	viaTrack   channel = "xpd.track"
-	viaFeed    channel = "feed" // rows in a table of events
-	viaCSV     channel = "CSV"  // a file without event IDs
-	viaJSON    channel = "JSON" // a file with event IDs
+	viaFeed    channel = "feed"   // rows in a table of events
+	viaCSV     channel = "CSV"    // a file without event IDs
+	viaJSON    channel = "JSON"   // a file with event IDs
+	viaExport  channel = "export" // a file without event IDs that repeats events of the API
 
 	viaTrigger       channel = "trigger"        // writes to a table of orders that has the trigger
 	viaTimeCursor    channel = "time cursor"    // writes to a table of orders that a feed reads by updated_at

@@ -152,10 +152,16 @@ func (a *author) properties(names []string) shopmodel.Properties {
 	return p
 }
 
+// hasEventAt reports whether the story has an event in that second. The manual gives no order for simultaneous events, and an import takes
+// equal events in one second for the same event.
+func (a *author) hasEventAt(at time.Time) bool {
+	return slices.ContainsFunc(a.story.Events, func(e shopmodel.Event) bool { return e.At.Unix() == at.Unix() })
+}
+
 func (a *author) addVisit(c customer) {
 	at, user := a.activityTime(c), pick(a.random, c.ids...)
-	if slices.ContainsFunc(a.story.Events, func(e shopmodel.Event) bool { return e.At.Equal(at) }) {
-		return // The manual gives no order for simultaneous events.
+	if a.hasEventAt(at) {
+		return
 	}
 	for _, eventType := range []string{"session", "view", "rating", pick(a.random, "view", "rating", shopmodel.Purchase)} {
 		if a.oneIn(3) {
@@ -196,7 +202,7 @@ func (a *author) addOrder(c customer) {
 	if willBeErased && a.oneIn(2) { // The order's history continues after the erasure.
 		v.PlacedAt = a.after(c.erasedAt.Add(-2*day), 2*day-time.Hour)
 	}
-	if slices.ContainsFunc(a.story.Events, func(e shopmodel.Event) bool { return e.At.Equal(v.PlacedAt) }) {
+	if a.hasEventAt(v.PlacedAt) {
 		return
 	}
 	if v.At = v.PlacedAt; a.oneIn(8) { // The row is inserted late.
