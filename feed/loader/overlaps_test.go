@@ -113,6 +113,7 @@ func TestOrders_fromTheAPIAndFromAFile(t *testing.T) {
 	b.record(newPurchase("changed", "ben", "10:01:02", 500))
 	b.expectContains(load("changed,ben,2026-01-02T10:01:04Z,4"), "added properties to 1 stored event")
 	b.expectQuery(ofOrder("changed"), "500,ben 400,ben")
+	b.expectContains(load("changed,ben,2026-01-02T10:01:04Z,5"), "corrected the total")
 
 	b.record(newPurchase("free", "cem", "10:01:02", 0))
 	load("free,cem,2026-01-02T10:01:00Z,0")
@@ -120,11 +121,15 @@ func TestOrders_fromTheAPIAndFromAFile(t *testing.T) {
 
 	b.expectContains(load("unknown,cem,2026-01-02T11:01:00Z,0", "changed,ben,2026-01-02T11:01:00Z,0"), `order "unknown": the only total is 0`)
 
-	wrong := b.record(newPurchase("wrong", "dan", "10:01:02", 500))
 	load("wrong,dan,2026-01-02T10:01:00Z,5")
-	testkit.NoError(t, b.node.Store.VoidEvent(t.Context(), wrong))
+	testkit.NoError(t, b.node.Store.VoidEvent(t.Context(), b.record(newPurchase("wrong", "dan", "10:01:02", 500))))
 	load("wrong,dan,2026-01-02T10:01:00Z,5")
+	b.expectContains(load("wrong,dan,2026-01-02T09:50:00Z,5"), "repeats a purchase that was voided")
 	b.expectQuery(ofOrder("wrong"), "")
+
+	b.record(newPurchase("paid", "eva", "10:11:02", 500))
+	load("paid,eva,2026-01-02T10:01:00Z,4")
+	b.expectQuery(`SELECT count(*), count(DISTINCT occurred_at) FROM event WHERE order_id = 'paid'`, "2,1")
 
 	b.record(newPurchase("refunded", "eva", "10:01:02.003", -100))
 	load("refunded,eva,2026-01-02T10:01:02.001Z,-1")
@@ -142,7 +147,7 @@ func TestOrders_fromTheAPIAndFromAFile(t *testing.T) {
 		discounted.Discounts = new(int64(100))
 		b.record(discounted)
 		loadOrder(order + ",hal,2026-01-02T10:01:00Z,5")
-		b.expectQuery(`SELECT discounts FROM event WHERE order_id = '`+order+`'`, "100 100")
+		b.expectQuery(`SELECT discounts FROM event WHERE order_id = '`+order+`' ORDER BY received_at DESC LIMIT 1`, "100")
 	}
 	b.expectContains(load("discounted,hal,2026-01-02T10:01:00Z,4"), "loses the discounts")
 
@@ -153,6 +158,16 @@ func TestOrders_fromTheAPIAndFromAFile(t *testing.T) {
 
 	loadVersions("versioned,fay,2026-01-02T10:01:02Z,5")
 	b.expectContains(load("versioned,fay,2026-01-02T10:01:02Z,5"), "only if the versions have them")
+}
+
+func TestOrders_changeOnTheDayOfTheirPlacing(t *testing.T) {
+	t.Parallel()
+	b := newFixture(t)
+	b.record(newPurchase("7", "ann", "10:01:02", 500))
+	e := newPurchase("7", "ann", "10:01:02", 300)
+	e.ID, e.ChangedAt = experiment.EventID(uuid.New()), timeInJanuary("00:00:00")
+	testkit.Must(b.node.Store.ImportEvents(t.Context(), []experiment.Event{e}))(t)
+	b.expectQuery(`SELECT items_total FROM event WHERE valid_from >= occurred_at AND created_at >= occurred_at`, "300")
 }
 
 func TestEvents_ownRefundsApplyToStoredRefunds(t *testing.T) {

@@ -50,6 +50,25 @@ func (b eventBatch) withEvents(events []experiment.Event) eventBatch {
 	return b
 }
 
+// withChangesAfterPlacing returns the batch with a later time for each change that has only the date of the day on which its order was placed.
+// At midnight, the change would precede the order's first version.
+func (b eventBatch) withChangesAfterPlacing() eventBatch {
+	isTooEarly := func(e experiment.Event) bool {
+		lead := e.OccurredAt.Sub(e.ChangedAt)
+		return lead > experiment.ClockSkew && lead < sameDayWithin && !isPrecise(e.ChangedAt)
+	}
+	if !slices.ContainsFunc(b.events, isTooEarly) {
+		return b
+	}
+	events := slices.Clone(b.events)
+	for i, e := range events {
+		if isTooEarly(e) {
+			events[i].ChangedAt = e.OccurredAt.Add(time.Second)
+		}
+	}
+	return b.withEvents(events)
+}
+
 // store stores the versions of orders and the new events. The caller holds the lock on imports.
 func (b eventBatch) store(ctx context.Context, tx pgx.Tx, now time.Time) (result experiment.ImportResult, err error) {
 	total, now := len(b.events), now.Truncate(time.Microsecond)
@@ -59,6 +78,7 @@ func (b eventBatch) store(ctx context.Context, tx pgx.Tx, now time.Time) (result
 			return result, err
 		}
 	}
+	b = b.withChangesAfterPlacing()
 	notes, err := reconcileTotals(ctx, tx, &b)
 	if err != nil {
 		return result, err

@@ -14,6 +14,7 @@ import (
 const (
 	correctedTotalWarning = "the row was skipped, because it repeats a total that the application has corrected; " +
 		"to restore that total, send it through the API"
+	voidedOrderWarning       = "the row was skipped, because it repeats a purchase that was voided; to count the order again, send it through the API"
 	erasedOrderWarning       = "the row was skipped, because xpd has the order under an erased buyer; to correct the order, load the row with --changed-at-column"
 	keptDiscountsNote        = "the row has no discounts, so the order keeps those of its purchase event; to remove the discounts, give the row discounts of 0"
 	lostDiscountsWarning     = "the row has another total and no discounts, so the order loses the discounts of its purchase event; to keep them, load the discounts too"
@@ -21,99 +22,61 @@ const (
 		"and lack %s; stopped runs and changed orders get these properties only if the versions have them"
 )
 
-// sentOrder is a total of a batch, with the events that a server has sent for the order at about the same time.
-type sentOrder struct {
-	row      eventRow
-	totals   []twin // from the API, in the order of their timestamps
-	versions []twin
-}
-
-func newSentOrder(r eventRow, twins storedTwins) sentOrder {
-	o := sentOrder{row: r}
-	for _, t := range twins.listOrderEvents(r) {
-		if t.isVersion {
-			o.versions = append(o.versions, t)
-		} else if t.fields.itemsTotal >= 0 && !t.isFromBrowser {
-			o.totals = append(o.totals, t)
-		}
-	}
-	slices.SortFunc(o.totals, func(a, b twin) int { return a.at.Compare(b.at) })
-	return o
-}
-
-// findRepeated returns the application's last total that the row repeats.
-func (o sentOrder) findRepeated() (repeated twin, found bool) {
-	for _, t := range o.totals {
-		if t.fields.matchAmountsOf(o.row.event) {
-			repeated, found = t, true
-		}
-	}
-	return repeated, found
-}
-
-// isCurrent reports whether the row repeats the application's effective total. The order must have a total.
-func (o sentOrder) isCurrent() bool {
-	totals := make([]experiment.OrderTotal, len(o.totals))
-	for i, t := range o.totals {
-		totals[i] = experiment.OrderTotal{ItemsTotal: t.fields.itemsTotal, Discounts: t.fields.discounts, OccurredAt: t.at, ReceivedAt: t.receivedAt, CreatedAt: t.createdAt}
-	}
-	return o.totals[slices.Index(totals, experiment.Standing(totals))].fields.matchAmountsOf(o.row.event)
-}
-
-// hasOnlyDate reports whether all events of the order are so much later than the row that the row would change the time of placing.
-func (o sentOrder) hasOnlyDate() bool {
-	events := slices.Concat(o.totals, o.versions)
-	return len(events) > 0 && !slices.ContainsFunc(events, func(t twin) bool { return t.at.Sub(o.row.event.OccurredAt) <= experiment.ClockSkew })
-}
-
 // totalsPlan says what a batch does with its totals. The lists of rows have the keys of the events that are to get the rows' properties.
 type totalsPlan struct {
 	repeated, corrections, ofVersions []eventRow
 
 	isSkipped map[experiment.EventID]bool
-	discounts map[experiment.EventID]int64 // for the rows that state none
+	edited    map[experiment.EventID]*experiment.Event
 
-	undone, discounted, undiscounted []string // order IDs
+	undone, voided, discounted, undiscounted []string // order IDs
 }
 
-func (p *totalsPlan) add(o sentOrder, isVersion, isCounted bool) {
+func (p *totalsPlan) add(o knownOrder, isVersion, isCounted bool) {
 	r := o.row
+	if o.isVoided() {
+		p.isSkipped[r.id], p.voided = true, append(p.voided, r.event.Order)
+		return
+	}
+	e := *r.event
 	sent, isRepeated := o.findRepeated()
-	if isRepeated && r.event.Discounts == nil && sent.fields.discounts != 0 {
-		if p.discounts[r.id] = sent.fields.discounts; isVersion {
-			p.discounted = append(p.discounted, r.event.Order)
+	if isRepeated && e.Discounts == nil && sent.fields.discounts != 0 {
+		e.Discounts, p.edited[r.id] = &sent.fields.discounts, &e
+	}
+	if isVersion {
+		if p.edited[r.id] != nil {
+			p.discounted = append(p.discounted, e.Order)
 		}
+		return
+	}
+	if !o.at.Equal(e.OccurredAt) {
+		e.OccurredAt, p.edited[r.id] = o.at, &e
 	}
 	switch {
-	case isVersion:
-		return
 	case isRepeated:
-		p.repeated, p.isSkipped[r.id] = append(p.repeated, r.asTwin(o.totals[0])), !o.isCurrent() || *r.event.ItemsTotal == 0
+		p.repeated, p.isSkipped[r.id] = append(p.repeated, r.asTwin(o.sent[0])), !o.isCurrent() || len(o.rows) == 0 && o.isOnlyRow
 		if !o.isCurrent() && !isCounted {
-			p.undone = append(p.undone, r.event.Order)
+			p.undone = append(p.undone, e.Order)
 		}
-	case len(o.totals) > 0:
-		p.corrections = append(p.corrections, r.asTwin(o.totals[0]))
-		if r.event.Discounts == nil && o.totals[len(o.totals)-1].fields.discounts != 0 && *r.event.ItemsTotal > 0 {
-			p.undiscounted = append(p.undiscounted, r.event.Order)
+	case len(o.sent) > 0:
+		p.corrections = append(p.corrections, r.asTwin(o.sent[0]))
+		if e.Discounts == nil && o.sent[len(o.sent)-1].fields.discounts != 0 && *e.ItemsTotal > 0 {
+			p.undiscounted = append(p.undiscounted, e.Order)
 		}
 	case len(o.versions) > 0:
 		p.ofVersions = append(p.ofVersions, r.asTwin(o.versions[0]))
 	}
-	if o.hasOnlyDate() {
-		p.isSkipped[r.id] = true
-	}
 }
 
-// applyTo returns the batch without the skipped rows, and with the discounts.
+// applyTo returns the batch without the skipped rows, and with the edited rows.
 func (p *totalsPlan) applyTo(b eventBatch) eventBatch {
-	if len(p.isSkipped)+len(p.discounts) == 0 {
+	if len(p.isSkipped)+len(p.edited) == 0 {
 		return b
 	}
 	events := slices.DeleteFunc(slices.Clone(b.events), func(e experiment.Event) bool { return p.isSkipped[e.ID] })
 	for i := range events {
-		if discounts, ok := p.discounts[events[i].ID]; ok {
-			events[i].Discounts = &discounts
+		if e := p.edited[events[i].ID]; e != nil && e.ChangedAt.Equal(events[i].ChangedAt) {
+			events[i].OccurredAt, events[i].Discounts = e.OccurredAt, e.Discounts
 		}
 	}
 	return b.withEvents(events)
@@ -123,11 +86,11 @@ func (p *totalsPlan) applyTo(b eventBatch) eventBatch {
 //
 //   - A twin without an order ID gets the row's ID, so that the order counts once.
 //   - The application's first total gets the row's new properties, because a report with an earlier cutoff does not read the row.
-//   - A row without discounts gets those of the total that it repeats.
-//   - A plain row is removed from the batch if it would undo a correction, turn a free order into a cancelled order, replace the time of
-//     placing with a date, or copy the order of an erased buyer.
+//   - A row keeps the order's time of placing, and the discounts of the total that the row repeats.
+//   - A row is removed from the batch if it repeats a voided order. So is a plain row that repeats a total of the application, unless the
+//     row undoes the correction of another file, and a plain row of an order that has stayed with an erased buyer.
 func reconcileTotals(ctx context.Context, tx pgx.Tx, b *eventBatch) (notes []string, err error) {
-	plan := totalsPlan{isSkipped: map[experiment.EventID]bool{}, discounts: map[experiment.EventID]int64{}}
+	plan := totalsPlan{isSkipped: map[experiment.EventID]bool{}, edited: map[experiment.EventID]*experiment.Event{}}
 	found, twins, err := b.findRepetitions(ctx, tx, tables.IsOrderTotal)
 	if err == nil {
 		notes, err = completeTwins(ctx, tx, found)
@@ -140,10 +103,8 @@ func reconcileTotals(ctx context.Context, tx pgx.Tx, b *eventBatch) (notes []str
 			plan.repeated = append(plan.repeated, r.asTwin(r.twin))
 		}
 	}
-	for _, r := range b.rows {
-		if len(twins.byOrder) > 0 && tables.IsOrderTotal(r.event) {
-			plan.add(newSentOrder(r, twins), b.file.isVersion(r.event), twins.isCounted[r.id])
-		}
+	for _, o := range b.listKnownOrders(twins) {
+		plan.add(o, b.file.isVersion(o.row.event), twins.isCounted[o.row.id])
 	}
 	erased, err := b.findErasedOrders(ctx, tx, plan.isSkipped)
 	if err != nil {
@@ -151,8 +112,8 @@ func reconcileTotals(ctx context.Context, tx pgx.Tx, b *eventBatch) (notes []str
 	}
 	*b = plan.applyTo(*b)
 	added, err := addOrderProperties(ctx, tx, plan.repeated, plan.corrections, plan.ofVersions)
-	return slices.Concat(notes, warnOfTwins(found), describeOrders(plan.undone, correctedTotalWarning), describeOrders(erased, erasedOrderWarning),
-		describeOrders(plan.discounted, keptDiscountsNote), describeOrders(plan.undiscounted, lostDiscountsWarning), added), err
+	return slices.Concat(notes, warnOfTwins(found), describeOrders(plan.undone, correctedTotalWarning), describeOrders(plan.voided, voidedOrderWarning),
+		describeOrders(erased, erasedOrderWarning), describeOrders(plan.discounted, keptDiscountsNote), describeOrders(plan.undiscounted, lostDiscountsWarning), added), err
 }
 
 // addOrderProperties is addProperties for three kinds of rows. A correction of the total also corrects the properties, so its other values

@@ -15,7 +15,7 @@ import (
 // coarsestStep divides every date in any time zone, and every full hour. Separate events often share such a timestamp.
 const coarsestStep = 15 * time.Minute
 
-// sameDayWithin is the largest difference between the times of one refund in two sources, and between a date and a time on that day.
+// sameDayWithin is the largest difference between the times that two sources give to one order or one refund. One source may have only the date.
 const sameDayWithin = 24 * time.Hour
 
 // isPrecise reports whether a timestamp is unlikely to be a date or an hour.
@@ -99,7 +99,7 @@ func itemOf(e *experiment.Event) string {
 // storedTwins describes the stored events near some rows. The keys have the unit that a row names.
 type storedTwins struct {
 	bySecond  map[secondKey][]twin
-	byOrder   map[orderKey][]twin                       // the versions of each order, and its purchases from the API
+	byOrder   map[orderKey][]twin                       // the purchases of each order, including voided purchases
 	ofSkipped map[experiment.EventID]experiment.EventID // the twin of each row that an earlier batch has skipped
 	claims    map[experiment.EventID][]skippedRow       // the rows that each twin stands for
 	isCounted map[experiment.EventID]bool               // the rows of the batch that a file has stored, and that are not voided
@@ -132,18 +132,9 @@ func newStoredTwins() storedTwins {
 func (s storedTwins) add(unit experiment.UnitKey, t twin) {
 	key := secondKey{unit, t.at.Unix(), t.fields}
 	s.bySecond[key] = append(s.bySecond[key], t)
-	if t.order != "" && t.fields.eventType == experiment.EventPurchase && (t.isVersion || t.isFromAPI()) {
+	if t.order != "" {
 		s.byOrder[orderKey{unit, t.order}] = append(s.byOrder[orderKey{unit, t.order}], t)
 	}
-}
-
-// listOrderEvents returns the events of the row's order that no file has stored as plain rows, and that are close enough to the row's time.
-func (s storedTwins) listOrderEvents(r eventRow) []twin {
-	return slices.DeleteFunc(slices.Clone(s.byOrder[orderKey{r.unit, r.event.Order}]), func(t twin) bool {
-		later := t.at.Sub(r.event.OccurredAt)
-		isOnThatDay := t.fields.matchAmountsOf(r.event) && !isPrecise(r.event.OccurredAt) && later > 0
-		return later.Abs() > experiment.ClockSkew && (later.Abs() > sameDayWithin || !isOrderRefund(r.event) && !isOnThatDay)
-	})
 }
 
 // listTwins returns the events that a row may repeat, those in the row's second first.
@@ -153,9 +144,14 @@ func (s storedTwins) listTwins(r eventRow) []twin {
 	if !isOrderRefund(r.event) {
 		return twins
 	}
-	return slices.Concat(twins, slices.DeleteFunc(s.listOrderEvents(r), func(t twin) bool {
-		return !t.fields.matchAmountsOf(r.event) || t.fields == fields && t.at.Unix() == second
-	}))
+	twins = slices.Clone(twins)
+	for _, t := range s.byOrder[orderKey{r.unit, r.event.Order}] {
+		isListed := t.fields == fields && t.at.Unix() == second
+		if !isListed && t.isFromAPI() && t.fields.matchAmountsOf(r.event) && t.at.Sub(r.event.OccurredAt).Abs() <= sameDayWithin {
+			twins = append(twins, t)
+		}
+	}
+	return twins
 }
 
 // limitMatch returns the best match that a twin can have with a row, given the skipped rows that the twin stands for. Such a row can be the

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -15,8 +16,8 @@ import (
 	"github.com/xpd-platform/xpd/internal/ordertable"
 )
 
-// readSpansSQL returns the events that the units $1, or IDs that were merged with them, have from the times $2 until before the times $3. The
-// first column is a zero-based index into these arrays.
+// readSpansSQL returns the events of the types $4, voided or not, that the units $1 or their merged IDs have from the times $2 until before the
+// times $3. The first column is a zero-based index into these arrays.
 const readSpansSQL = `
 WITH batch AS (SELECT * FROM unnest($1::uuid[], $2::timestamptz[], $3::timestamptz[]) WITH ORDINALITY batch (unit_key, since, until, i))
 SELECT i - 1, e.id, e.unit_key, e.type, e.occurred_at, e.value, e.items_total, e.discounts, coalesce(e.currency::text, ''), coalesce(e.order_id, ''),
@@ -33,7 +34,9 @@ FROM (
 	) other
 	WHERE EXISTS (SELECT FROM alias)
 ) span
-CROSS JOIN LATERAL (SELECT * FROM event e WHERE e.unit_key = span.unit_key AND e.occurred_at >= since AND e.occurred_at < until OFFSET 0) e
+CROSS JOIN LATERAL (
+	SELECT * FROM event e WHERE e.unit_key = span.unit_key AND e.occurred_at >= since AND e.occurred_at < until AND btrim(e.type, '()') = ANY ($4) OFFSET 0
+) e
 ORDER BY i, e.id`
 
 // span is a period in which some rows of one unit can have twins.
@@ -46,13 +49,10 @@ type span struct {
 // taken the refund's twins.
 func spanOf(r eventRow) span {
 	var before, after time.Duration
-	switch {
-	case isOrderRefund(r.event):
+	if isOrderRefund(r.event) {
 		before, after = 2*sameDayWithin, 2*sameDayWithin
-	case r.event.Order != "" && isPrecise(r.event.OccurredAt):
-		before, after = experiment.ClockSkew, experiment.ClockSkew
-	case r.event.Order != "":
-		before, after = experiment.ClockSkew, sameDayWithin
+	} else if r.event.Order != "" {
+		before, after = experiment.ClockSkew, sameDayWithin+experiment.ClockSkew
 	}
 	second := r.event.OccurredAt.Truncate(time.Second)
 	return span{r, second.Add(-before), second.Add(time.Second + after)}
@@ -85,6 +85,10 @@ func (b eventBatch) readTwins(ctx context.Context, tx pgx.Tx, rows []eventRow) (
 	for i, s := range spans {
 		units[i], since[i], until[i] = s.row.unit, s.since, s.until
 	}
+	types := map[string]bool{}
+	for _, r := range rows {
+		types[r.event.Type] = true
+	}
 	isInBatch := make(map[experiment.EventID]bool, len(b.rows))
 	for _, r := range b.rows {
 		isInBatch[r.id] = true
@@ -94,7 +98,7 @@ func (b eventBatch) readTwins(ctx context.Context, tx pgx.Tx, rows []eventRow) (
 	var t twin
 	var e experiment.Event
 	var repeats string
-	found, _ := tx.Query(ctx, readSpansSQL, units, since, until) //nolint:rowserrcheck // ForEachRow returns the errors.
+	found, _ := tx.Query(ctx, readSpansSQL, units, since, until, slices.Collect(maps.Keys(types))) //nolint:rowserrcheck // ForEachRow returns the errors.
 	_, err := pgx.ForEachRow(found, []any{
 		&i, (*[16]byte)(&t.id), (*[16]byte)(&t.unit), &e.Type, &e.OccurredAt, &e.Value, &e.ItemsTotal, &e.Discounts, &e.Currency, &e.Order, &t.item, &repeats,
 		&t.receivedAt, (*zeronull.Timestamptz)(&t.createdAt), &t.isFromBrowser, &t.isVersion,

@@ -1,0 +1,99 @@
+package imports
+
+import (
+	"slices"
+	"time"
+
+	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/experiment/pgstore/internal/tables"
+)
+
+// knownOrder is a total of a batch, with the totals that servers have stored for its order at about the same time. The lists are in the order
+// of the timestamps.
+type knownOrder struct {
+	row       eventRow
+	at        time.Time // the time that the row is to have
+	isOnlyRow bool      // the batch has no other total of the order
+
+	sent     []twin // from the API
+	versions []twin
+	rows     []twin // plain rows of earlier batches
+	voided   []twin
+
+	hasTotals bool // the order has a total that is not voided, at any time that was read
+}
+
+// listKnownOrders returns the totals of the batch whose orders have stored events.
+func (b eventBatch) listKnownOrders(twins storedTwins) (orders []knownOrder) {
+	var rows []eventRow
+	counts := map[orderKey]int{}
+	for _, r := range b.rows {
+		if key := (orderKey{r.unit, r.event.Order}); tables.IsOrderTotal(r.event) && twins.byOrder[key] != nil {
+			rows = append(rows, r)
+			counts[key]++
+		}
+	}
+	for _, r := range rows {
+		key := orderKey{r.unit, r.event.Order}
+		o := knownOrder{row: r, at: r.event.OccurredAt, isOnlyRow: counts[key] == 1, hasTotals: twins.isCounted[r.id]}
+		o.sortTotals(twins.byOrder[key])
+		orders = append(orders, o)
+	}
+	return orders
+}
+
+// sortTotals fills the lists from the order's stored purchases. A table often has the time of the checkout, or only the date, while the
+// application reports the payment. A single row that precedes the order's first reported total therefore takes the time of that total.
+func (o *knownOrder) sortTotals(stored []twin) {
+	totals := slices.DeleteFunc(slices.Clone(stored), func(t twin) bool { return t.fields.itemsTotal < 0 || t.isFromBrowser })
+	slices.SortFunc(totals, func(a, b twin) int { return a.at.Compare(b.at) })
+	if i := slices.IndexFunc(totals, func(t twin) bool { return t.isVersion || t.isFromAPI() }); i >= 0 && o.isOnlyRow && totals[i].fields.itemsTotal > 0 {
+		if lead := totals[i].at.Sub(o.at); lead > experiment.ClockSkew && lead <= sameDayWithin {
+			o.at = totals[i].at
+		}
+	}
+	for _, t := range totals {
+		isVoided := t.fields.eventType == voidedType
+		o.hasTotals = o.hasTotals || !isVoided
+		switch {
+		case t.at.Sub(o.at).Abs() > experiment.ClockSkew, t.fields.eventType == movedType:
+		case isVoided:
+			o.voided = append(o.voided, t)
+		case t.isVersion:
+			o.versions = append(o.versions, t)
+		case t.isFromAPI():
+			o.sent = append(o.sent, t)
+		default:
+			o.rows = append(o.rows, t)
+		}
+	}
+}
+
+const voidedType = "(" + experiment.EventPurchase + ")"
+
+// isVoided reports whether the row would bring back an order whose totals were all voided.
+func (o *knownOrder) isVoided() bool {
+	return !o.hasTotals && slices.ContainsFunc(o.voided, func(t twin) bool {
+		t.fields.eventType = experiment.EventPurchase
+		return t.fields.matchAmountsOf(o.row.event)
+	})
+}
+
+// findRepeated returns the application's last total that the row repeats.
+func (o *knownOrder) findRepeated() (repeated twin, found bool) {
+	for _, t := range o.sent {
+		if t.fields.matchAmountsOf(o.row.event) {
+			repeated, found = t, true
+		}
+	}
+	return repeated, found
+}
+
+// isCurrent reports whether the row repeats the application's effective total. The application must have sent a total.
+func (o *knownOrder) isCurrent() bool {
+	totals := make([]experiment.OrderTotal, len(o.sent))
+	for i, t := range o.sent {
+		totals[i] = experiment.OrderTotal{ItemsTotal: t.fields.itemsTotal, Discounts: t.fields.discounts, OccurredAt: t.at, ReceivedAt: t.receivedAt, CreatedAt: t.createdAt}
+	}
+	return o.sent[slices.Index(totals, experiment.Standing(totals))].fields.matchAmountsOf(o.row.event)
+}
