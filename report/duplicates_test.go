@@ -64,11 +64,15 @@ func TestReport_warnsOfSuspectedDuplicates(t *testing.T) {
 	}
 	expect(purchases, content.SuspectedDuplicates{Event: "rounds", Events: 13, Units: 30})
 	s.importEvents(t, changedAt(order(users[6], "7", 0, 100), at), order(users[6], "", time.Second, 100)) // a table and an application
-	purchases.Events++
+	discounted := order(users[7], "8", 0, 100)
+	discounted.Discounts = new(int64(20))
+	s.importEvents(t, changedAt(order(users[7], "8", 0, 100), at))
+	s.importEvents(t, discounted)
+	purchases.Events, purchases.Undiscounted = 2, 1
 	expect(purchases, content.SuspectedDuplicates{Event: "rounds", Events: 13, Units: 30})
 	r := s.readCurrentReport()
 	expectText(t, r, `In a sample of 30 units, xpd seems to have 13 events of the type "rounds" from two sources`, "another buyer than the application for 1 order")
-	if !slices.Contains(r.Gist().Troubles, "events may count twice") {
+	if !slices.Contains(r.Gist().Troubles, "sources overlap") {
 		t.Errorf("the summary has the problems %q", r.Gist().Troubles)
 	}
 }

@@ -11,10 +11,11 @@ import (
 //
 //openapi:inline
 type SuspectedDuplicates struct {
-	Event      string `json:"event"`
-	Events     int64  `json:"events,omitempty"`      // The imported events that resemble another event of their user.
-	OtherBuyer int64  `json:"other_buyer,omitempty"` // The orders from the API that a file has under another buyer.
-	Units      int64  `json:"units"`                 // The size of the sample.
+	Event        string `json:"event"`
+	Events       int64  `json:"events,omitempty"`       // The imported events that resemble another event of their user.
+	OtherBuyer   int64  `json:"other_buyer,omitempty"`  // The orders from the API that a file has under another buyer.
+	Undiscounted int64  `json:"undiscounted,omitempty"` // The orders from the API that a table or a file has without their discounts.
+	Units        int64  `json:"units"`                  // The size of the sample.
 }
 
 func (d SuspectedDuplicates) warnings() (out []string) {
@@ -26,6 +27,10 @@ func (d SuspectedDuplicates) warnings() (out []string) {
 	if d.OtherBuyer > 0 {
 		out = append(out, fmt.Sprintf("%s, a file names another buyer than the application for %s. Such an order counts for both buyers. "+
 			"Merge the IDs if they belong to one user, or else void the wrong purchase.", sample, words.CountNoun(d.OtherBuyer, "order")))
+	}
+	if d.Undiscounted > 0 {
+		out = append(out, fmt.Sprintf("%s, a table or a file has %s without the discounts that the application has sent, so the sales can be too high. "+
+			"Add the discounts to the trigger, the feed or the import, and send the orders again.", sample, words.CountNoun(d.Undiscounted, "order")))
 	}
 	return out
 }

@@ -120,7 +120,7 @@ func (r Report) problems() (out []string) {
 	addIf(r.LeftOut.IsUneven, "uneven exclusions")
 	addIf(r.Missing != nil, "needs removed events")
 	addIf(len(r.OtherUnitTypes) > 0, "events name another unit type")
-	addIf(len(r.SuspectedDuplicates) > 0, "events may count twice")
+	addIf(len(r.SuspectedDuplicates) > 0, "sources overlap")
 	addIf(r.LateHistory.caveat() != "", "baseline may be biased")
 	addIf(len(r.Edits) > 0, "edited during the run")
 	addIf(r.Checks.interactionCaveat() != "", "interacts with another experiment")

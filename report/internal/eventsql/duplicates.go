@@ -41,7 +41,7 @@ WITH unit_sample AS MATERIALIZED (
 	) e
 )
 SELECT (SELECT count(*) FROM unit_sample) AS units, person, unit_key, type, occurred_at, value, coalesce(items_total, 0) AS items_total,
-	coalesce(currency::text, '') AS currency, coalesce(order_id, '') AS order_id,
+	coalesce(discounts, 0) AS discounts, coalesce(currency::text, '') AS currency, coalesce(order_id, '') AS order_id,
 	coalesce(properties ->> 'item', '') AS item, ` + isStoredFileRowSQL + ` AS is_file_row, ` + ordertable.FromTableSQL + ` AS is_version,
 	id::text IN (SELECT properties ->> 'repeats_event' FROM sample WHERE properties ->> 'repeats_event' IS NOT NULL) AS has_skipped_row,
 	(items_total > 0) IS TRUE AND order_id IS NOT NULL AND ` + ordertable.NotFromFileSQL + ` AND EXISTS (
@@ -62,7 +62,7 @@ type sampledEvent struct {
 	Type, Currency, OrderID, Item string
 	OccurredAt                    time.Time
 	Value                         *float64
-	ItemsTotal                    int64
+	ItemsTotal, Discounts         int64
 	IsFileRow, IsVersion          bool
 	HasSkippedRow, HasOtherBuyer  bool
 }
@@ -87,16 +87,22 @@ func (row *sampledEvent) mayRepeat(other *sampledEvent) bool {
 	return row.OccurredAt.Sub(other.OccurredAt).Abs() <= experiment.ClockSkew
 }
 
+// dropsDiscountsOf reports whether the row of a file or a table replaces the purchase event other with the same total, but without discounts.
+func (row *sampledEvent) dropsDiscountsOf(other *sampledEvent) bool {
+	isSameTotal := row.OrderID != "" && row.OrderID == other.OrderID && row.ItemsTotal == other.ItemsTotal && row.Currency == other.Currency
+	return isSameTotal && row.Discounts == 0 && other.Discounts > 0 && !other.IsFileRow && !other.IsVersion
+}
+
 // duplicateCounts describes the sampled events of one type.
 type duplicateCounts struct {
-	rows, otherBuyer int64
-	likely           int64 // the pairs of purchases, and the pairs within one second
-	near             int64 // the other pairs
+	rows, otherBuyer, undiscounted int64
+	likely                         int64 // the pairs of purchases, and the pairs within one second
+	near                           int64 // the other pairs
 }
 
 // add counts the events that one user has of one type. Each event is in at most one pair.
 func (c *duplicateCounts) add(events []*sampledEvent) {
-	isPaired, hasOtherBuyer := map[*sampledEvent]bool{}, map[string]bool{}
+	isPaired, hasOtherBuyer, lacksDiscounts, hasDiscounts := map[*sampledEvent]bool{}, map[string]bool{}, map[string]bool{}, map[string]bool{}
 	for _, row := range events {
 		if row.HasOtherBuyer && !slices.ContainsFunc(events, func(e *sampledEvent) bool { return e.OrderID == row.OrderID && e.ItemsTotal == 0 }) {
 			hasOtherBuyer[row.OrderID] = true
@@ -105,6 +111,9 @@ func (c *duplicateCounts) add(events []*sampledEvent) {
 			continue
 		}
 		c.rows++
+		if hasDiscounts[row.OrderID] = hasDiscounts[row.OrderID] || row.Discounts > 0; slices.ContainsFunc(events, row.dropsDiscountsOf) {
+			lacksDiscounts[row.OrderID] = true
+		}
 		others := slices.DeleteFunc(slices.Clone(events), func(e *sampledEvent) bool { return isPaired[row] || isPaired[e] || !row.mayRepeat(e) })
 		if len(others) == 0 {
 			continue
@@ -117,7 +126,8 @@ func (c *duplicateCounts) add(events []*sampledEvent) {
 			c.near++
 		}
 	}
-	c.otherBuyer += int64(len(hasOtherBuyer))
+	maps.DeleteFunc(lacksDiscounts, func(order string, _ bool) bool { return hasDiscounts[order] })
+	c.otherBuyer, c.undiscounted = c.otherBuyer+int64(len(hasOtherBuyer)), c.undiscounted+int64(len(lacksDiscounts))
 }
 
 // countSuspects ignores a few near pairs, because a user can be active at the moment at which a backfill ends and the live events begin.
@@ -155,8 +165,10 @@ func (s Scope) FindSuspectedDuplicates(ctx context.Context, e experiment.Experim
 		for _, ofUser := range byType[eventType] {
 			c.add(ofUser)
 		}
-		if suspects := c.countSuspects(); suspects+c.otherBuyer > 0 {
-			found = append(found, content.SuspectedDuplicates{Event: eventType, Events: suspects, OtherBuyer: c.otherBuyer, Units: events[0].Units})
+		if suspects := c.countSuspects(); suspects+c.otherBuyer+c.undiscounted > 0 {
+			found = append(found, content.SuspectedDuplicates{
+				Event: eventType, Events: suspects, OtherBuyer: c.otherBuyer, Undiscounted: c.undiscounted, Units: events[0].Units,
+			})
 		}
 	}
 	return found, err
