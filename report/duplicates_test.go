@@ -30,7 +30,7 @@ func TestReport_warnsOfSuspectedDuplicates(t *testing.T) {
 	s.runStore(t)
 	users := s.exposeNewUnits("a", 30)
 	s.advanceClock(time.Hour)
-	at := s.now()
+	at := s.now().Truncate(time.Minute).Add(-time.Second) // never a full quarter of an hour
 	order := func(user, id string, after time.Duration, total int64) experiment.Event {
 		e := purchase(user, at.Add(after), total, "EUR")
 		e.Order = id
@@ -48,7 +48,7 @@ func TestReport_warnsOfSuspectedDuplicates(t *testing.T) {
 		s.storeRows(newRoundsEvent(user, at, 1), newRoundsEvent(user, at, 1))
 	}
 	s.storeRows(order(users[0], "1", 0, 100), order(users[1], "2", 0, 100), order(users[2], "", 0, 100), order(users[3], "4", 0, -100), order("stranger", "6", 0, 100))
-	s.importEvents(t, order(users[0], "1", 0, 100), order(users[1], "3", 0, 100), order(users[2], "", 0, 200), order(users[3], "5", 0, -100))
+	s.importEvents(t, order(users[0], "1", 0, 100), order(users[1], "2", 0, 100), order(users[1], "3", 0, 100), order(users[2], "", 0, 200), order(users[3], "5", 0, -100))
 	s.importEvents(t, order(users[4], "6", 0, 100), order(users[4], "6", time.Minute, 0))
 	s.importEvents(t, newRoundsEvent(users[0], at, 2), newRoundsEvent(users[1], at.Add(time.Minute), 1), newRoundsEvent(users[2], at.Add(6*time.Minute), 1))
 	expect()
@@ -66,9 +66,15 @@ func TestReport_warnsOfSuspectedDuplicates(t *testing.T) {
 	s.importEvents(t, changedAt(order(users[6], "7", 0, 100), at), order(users[6], "", time.Second, 100)) // a table and an application
 	discounted := order(users[7], "8", 0, 100)
 	discounted.Discounts = new(int64(20))
-	s.importEvents(t, changedAt(order(users[7], "8", 0, 100), at))
 	s.importEvents(t, discounted)
-	purchases.Events, purchases.Undiscounted = 2, 1
+	s.advanceClock(time.Minute)
+	s.importEvents(t, changedAt(order(users[7], "8", 0, 100), s.now()))
+	s.importEvents(t, changedAt(order(users[8], "9", 0, 100), at), order(users[8], "R9", time.Second, 100))
+	s.importEvents(t, changedAt(order(users[9], "10", 0, 100), at))
+	s.advanceClock(time.Minute)
+	s.importEvents(t, order(users[9], "10", s.now().Sub(at), 105), order(users[9], "10", time.Minute, -20))
+	s.storeRows(order(users[9], "10", time.Hour, -18))
+	purchases.Events, purchases.Undiscounted, purchases.Overruled, purchases.Refunded = 3, 1, 1, 1
 	expect(purchases, content.SuspectedDuplicates{Event: "rounds", Events: 13, Units: 30})
 	r := s.readCurrentReport()
 	expectText(t, r, `In a sample of 30 units, xpd seems to have 13 events of the type "rounds" from two sources`, "another buyer than the application for 1 order")

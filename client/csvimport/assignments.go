@@ -86,6 +86,10 @@ func (p *assignmentParser) inspect(fields []string) bool { return p.at.inspect(f
 func (p *assignmentParser) resolveFormat(bool) error     { return p.at.resolveFormat() }
 func (p *assignmentParser) normalize(row tabular.Row)    { p.at.normalize(row.Fields) }
 
+func (p *assignmentParser) remarks() []string {
+	return append(p.unitColumn.remarks(), p.at.listRemarks("a user's events count from midnight, even if they precede the exposure")...)
+}
+
 func (p *assignmentParser) parse(row tabular.Row) ([]client.ImportedAssignment, error) {
 	fields := row.Fields
 	unit, err := p.unitID(fields)

@@ -208,7 +208,7 @@ func (p *eventParser) remarks() []string {
 		}
 	}
 	notes = slices.Concat(notes, p.log.listRemarks(),
-		p.at.listRemarks("an event on the day of its user's exposure counts as before the exposure"),
+		p.at.listRemarks("an event on the day of its user's exposure counts as before the exposure, and an event on the day of a stop as before the stop"),
 		p.changedAt.listRemarks("a change on the day of an experiment's stop counts as before the stop"))
 	if p.example != "" {
 		notes = append(notes, "the first purchase is "+p.example)

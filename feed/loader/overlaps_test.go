@@ -151,6 +151,18 @@ func TestOrders_fromTheAPIAndFromAFile(t *testing.T) {
 	}
 	b.expectContains(load("discounted,hal,2026-01-02T10:01:00Z,4"), "loses the discounts")
 
+	b.newImportLoader(func(e *csvimport.Events) { e.DiscountsColumn = "o" })("1,ida,2026-01-02T08:01:02Z,5")
+	b.expectContains(load("1,ida,2026-01-02T08:01:02Z,5"), "keeps its stored discounts")
+	load("1,ida,2026-01-02T08:01:02Z,5")
+	b.expectQuery(`SELECT DISTINCT discounts FROM event WHERE order_id = '1'`, "100")
+
+	load("retimed,jon,2026-01-02T00:00:00Z,5")
+	b.expectContains(load("retimed,jon,2026-01-02T10:01:02Z,5"), "keeps its time of placing")
+
+	loadWithIDs := b.newImportLoader(func(e *csvimport.Events) { e.IDColumn = "o" })
+	loadWithIDs("reused,kim,2026-01-02T10:01:02Z,-1")
+	b.expectContains(loadWithIDs("reused,kim,2026-01-05T10:01:02Z,-1"), "already stored with another time")
+
 	loadVersions("erased,ida,2026-01-02T10:01:02Z,5")
 	testkit.Must(b.node.Store.ForgetUnit(t.Context(), experiment.Unit{Type: "user", ID: "ida"}))(t)
 	b.expectContains(load("erased,pseudonym,2026-01-02T10:01:02Z,5"), "under an erased buyer")

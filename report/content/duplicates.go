@@ -15,6 +15,8 @@ type SuspectedDuplicates struct {
 	Events       int64  `json:"events,omitempty"`       // The imported events that resemble another event of their user.
 	OtherBuyer   int64  `json:"other_buyer,omitempty"`  // The orders from the API that a file has under another buyer.
 	Undiscounted int64  `json:"undiscounted,omitempty"` // The orders from the API that a table or a file has without their discounts.
+	Overruled    int64  `json:"overruled,omitempty"`    // The orders of a table whose amounts a later purchase event has replaced.
+	Refunded     int64  `json:"refunded,omitempty"`     // The orders that have refunds from two sources.
 	Units        int64  `json:"units"`                  // The size of the sample.
 }
 
@@ -22,7 +24,7 @@ func (d SuspectedDuplicates) warnings() (out []string) {
 	sample := "In a sample of " + words.CountNoun(d.Units, "unit")
 	if d.Events > 0 {
 		out = append(out, fmt.Sprintf("%s, xpd seems to have %s of the type %q from two sources, such as a file or a table and the API. Metrics count such "+
-			"an event twice. Give purchases their order IDs. Load a file again, which voids the copies that xpd can identify, and void any other copies.", sample, words.CountNoun(d.Events, "event"), d.Event))
+			"an event twice. Give an order the same ID in all sources. Load a file again, which voids the copies that xpd can identify, and void any other copies.", sample, words.CountNoun(d.Events, "event"), d.Event))
 	}
 	if d.OtherBuyer > 0 {
 		out = append(out, fmt.Sprintf("%s, a file names another buyer than the application for %s. Such an order counts for both buyers. "+
@@ -31,6 +33,14 @@ func (d SuspectedDuplicates) warnings() (out []string) {
 	if d.Undiscounted > 0 {
 		out = append(out, fmt.Sprintf("%s, a table or a file has %s without the discounts that the application has sent, so the sales can be too high. "+
 			"Add the discounts to the trigger, the feed or the import, and send the orders again.", sample, words.CountNoun(d.Undiscounted, "order")))
+	}
+	if d.Overruled > 0 {
+		out = append(out, fmt.Sprintf("%s, a later purchase event has replaced the table's amounts of %s. "+
+			"Send the same amounts from both sources, or report orders only from the table, and void the wrong events.", sample, words.CountNoun(d.Overruled, "order")))
+	}
+	if d.Refunded > 0 {
+		out = append(out, fmt.Sprintf("%s, two sources have reported refunds for %s, and all of these refunds are subtracted. "+
+			"If the sources describe the same refund, load the file again, and void any remaining copy.", sample, words.CountNoun(d.Refunded, "order")))
 	}
 	return out
 }

@@ -146,7 +146,7 @@ func send(t *testing.T, req *http.Request, accept ...string) *httptest.ResponseR
 	full.Breakdown.Missing, full.LeftOut.Erased, full.LeftOut.IsUneven = &missing, 1, true
 	full.Missing = &content.MissingEvents{MissingMonths: missing, Metrics: []string{"m"}, OnlyBaseline: true, SplitOrders: &content.SplitOrders{Months: missing.Months}}
 	full.MissingHistory, full.OtherUnitTypes, full.Method.IsAdjusted, full.Method.TunedUnits = &missing, []content.OtherUnitType{{}}, true, 5000
-	full.SuspectedDuplicates = []content.SuspectedDuplicates{{Events: 1, OtherBuyer: 1, Undiscounted: 1}}
+	full.SuspectedDuplicates = []content.SuspectedDuplicates{{Events: 1, OtherBuyer: 1, Undiscounted: 1, Overruled: 1, Refunded: 1}}
 	full.LateHistory = &content.LateHistory{Unadjusted: []string{"m"}, Baselines: []string{"m"}}
 	full.IgnoredCorrections, full.DoubtfulConditions = []content.IgnoredCorrection{{}}, []content.DoubtfulCondition{{Example: "t"}}
 	full.Analyses = []content.Analysis{{Look: 1, Waiting: true, Metrics: full.Metrics}}

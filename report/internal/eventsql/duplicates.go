@@ -42,7 +42,7 @@ WITH unit_sample AS MATERIALIZED (
 )
 SELECT (SELECT count(*) FROM unit_sample) AS units, person, unit_key, type, occurred_at, value, coalesce(items_total, 0) AS items_total,
 	coalesce(discounts, 0) AS discounts, coalesce(currency::text, '') AS currency, coalesce(order_id, '') AS order_id,
-	coalesce(properties ->> 'item', '') AS item, ` + isStoredFileRowSQL + ` AS is_file_row, ` + ordertable.FromTableSQL + ` AS is_version,
+	coalesce(properties ->> 'item', '') AS item, received_at, created_at, valid_from, ` + isStoredFileRowSQL + ` AS is_file_row, ` + ordertable.FromTableSQL + ` AS is_version,
 	id::text IN (SELECT properties ->> 'repeats_event' FROM sample WHERE properties ->> 'repeats_event' IS NOT NULL) AS has_skipped_row,
 	(items_total > 0) IS TRUE AND order_id IS NOT NULL AND ` + ordertable.NotFromFileSQL + ` AND EXISTS (
 		SELECT FROM event e
@@ -52,7 +52,7 @@ SELECT (SELECT count(*) FROM unit_sample) AS units, person, unit_key, type, occu
 			AND (SELECT type FROM unit WHERE key = e.unit_key) = (SELECT type FROM unit WHERE key = sample.unit_key)
 		OFFSET 0) AS has_other_buyer
 FROM sample
-WHERE type = ANY ($2)
+WHERE type = ANY ($2) AND (order_id IS NULL OR coalesce(sender, 1) = 1)
 ORDER BY occurred_at, id`
 )
 
@@ -60,83 +60,12 @@ type sampledEvent struct {
 	Units                         int64
 	Person, UnitKey               [16]byte
 	Type, Currency, OrderID, Item string
-	OccurredAt                    time.Time
+	OccurredAt, ReceivedAt        time.Time
+	CreatedAt, ValidFrom          *time.Time
 	Value                         *float64
 	ItemsTotal, Discounts         int64
 	IsFileRow, IsVersion          bool
 	HasSkippedRow, HasOtherBuyer  bool
-}
-
-// mayRepeat reports whether the row of a file or a table may be the event other, which has the same user and type.
-func (row *sampledEvent) mayRepeat(other *sampledEvent) bool {
-	differ := func(a, b string) bool { return a != "" && b != "" && a != b }
-	switch {
-	case row == other, row.ItemsTotal != other.ItemsTotal, row.Currency != other.Currency:
-		return false
-	case differ(row.OrderID, other.OrderID), differ(row.Item, other.Item), row.Value != nil && other.Value != nil && *row.Value != *other.Value:
-		return false
-	case row.OrderID != "" && other.OrderID != "" && row.ItemsTotal >= 0: // An order counts once.
-		return false
-	case other.HasSkippedRow && row.Type != experiment.EventPurchase && row.OccurredAt.Unix() != other.OccurredAt.Unix():
-		return false // The file has another row for that event.
-	case row.IsFileRow && other.IsFileRow: // One file can have equal events of one ID.
-		return row.UnitKey != other.UnitKey && row.OccurredAt.Unix() == other.OccurredAt.Unix()
-	case row.OrderID != "" && other.OrderID != "":
-		return row.OccurredAt.Sub(other.OccurredAt).Abs() <= 24*time.Hour
-	}
-	return row.OccurredAt.Sub(other.OccurredAt).Abs() <= experiment.ClockSkew
-}
-
-// dropsDiscountsOf reports whether the row of a file or a table replaces the purchase event other with the same total, but without discounts.
-func (row *sampledEvent) dropsDiscountsOf(other *sampledEvent) bool {
-	isSameTotal := row.OrderID != "" && row.OrderID == other.OrderID && row.ItemsTotal == other.ItemsTotal && row.Currency == other.Currency
-	return isSameTotal && row.Discounts == 0 && other.Discounts > 0 && !other.IsFileRow && !other.IsVersion
-}
-
-// duplicateCounts describes the sampled events of one type.
-type duplicateCounts struct {
-	rows, otherBuyer, undiscounted int64
-	likely                         int64 // the pairs of purchases, and the pairs within one second
-	near                           int64 // the other pairs
-}
-
-// add counts the events that one user has of one type. Each event is in at most one pair.
-func (c *duplicateCounts) add(events []*sampledEvent) {
-	isPaired, hasOtherBuyer, lacksDiscounts, hasDiscounts := map[*sampledEvent]bool{}, map[string]bool{}, map[string]bool{}, map[string]bool{}
-	for _, row := range events {
-		if row.HasOtherBuyer && !slices.ContainsFunc(events, func(e *sampledEvent) bool { return e.OrderID == row.OrderID && e.ItemsTotal == 0 }) {
-			hasOtherBuyer[row.OrderID] = true
-		}
-		if !row.IsFileRow && !row.IsVersion {
-			continue
-		}
-		c.rows++
-		if hasDiscounts[row.OrderID] = hasDiscounts[row.OrderID] || row.Discounts > 0; slices.ContainsFunc(events, row.dropsDiscountsOf) {
-			lacksDiscounts[row.OrderID] = true
-		}
-		others := slices.DeleteFunc(slices.Clone(events), func(e *sampledEvent) bool { return isPaired[row] || isPaired[e] || !row.mayRepeat(e) })
-		if len(others) == 0 {
-			continue
-		}
-		distance := func(e *sampledEvent) time.Duration { return row.OccurredAt.Sub(e.OccurredAt).Abs() }
-		other := slices.MinFunc(others, func(a, b *sampledEvent) int { return int(distance(a) - distance(b)) })
-		if isPaired[row], isPaired[other] = true, true; row.Type == experiment.EventPurchase || distance(other) < time.Second {
-			c.likely++
-		} else {
-			c.near++
-		}
-	}
-	maps.DeleteFunc(lacksDiscounts, func(order string, _ bool) bool { return hasDiscounts[order] })
-	c.otherBuyer, c.undiscounted = c.otherBuyer+int64(len(hasOtherBuyer)), c.undiscounted+int64(len(lacksDiscounts))
-}
-
-// countSuspects ignores a few near pairs, because a user can be active at the moment at which a backfill ends and the live events begin.
-func (c *duplicateCounts) countSuspects() int64 {
-	const oneIn = 10
-	if c.near*oneIn < c.rows {
-		return c.likely
-	}
-	return c.likely + c.near
 }
 
 // FindSuspectedDuplicates returns the event types of e's metrics whose imported events since a time seem to repeat other events.
@@ -163,12 +92,11 @@ func (s Scope) FindSuspectedDuplicates(ctx context.Context, e experiment.Experim
 	for _, eventType := range slices.Sorted(maps.Keys(byType)) {
 		var c duplicateCounts
 		for _, ofUser := range byType[eventType] {
-			c.add(ofUser)
+			c.addUser(ofUser)
 		}
-		if suspects := c.countSuspects(); suspects+c.otherBuyer+c.undiscounted > 0 {
-			found = append(found, content.SuspectedDuplicates{
-				Event: eventType, Events: suspects, OtherBuyer: c.otherBuyer, Undiscounted: c.undiscounted, Units: events[0].Units,
-			})
+		if c.Events = c.countSuspects(); c.SuspectedDuplicates != (content.SuspectedDuplicates{}) {
+			c.Event, c.Units = eventType, events[0].Units
+			found = append(found, c.SuspectedDuplicates)
 		}
 	}
 	return found, err

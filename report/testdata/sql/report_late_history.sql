@@ -202,7 +202,7 @@ WITH unit_sample AS MATERIALIZED (
 )
 SELECT (SELECT count(*) FROM unit_sample) AS units, person, unit_key, type, occurred_at, value, coalesce(items_total, 0) AS items_total,
   coalesce(discounts, 0) AS discounts, coalesce(currency::text, '') AS currency, coalesce(order_id, '') AS order_id,
-  coalesce(properties ->> 'item', '') AS item, (created_at IS NULL AND NOT (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0') AND NOT (substr(id::text, 15, 1) = '5' AND substr(id::text, 20, 1) = '1')) AS is_file_row, (substr(id::text, 15, 1) = '5' AND substr(id::text, 20, 1) = '1') AS is_version,
+  coalesce(properties ->> 'item', '') AS item, received_at, created_at, valid_from, (created_at IS NULL AND NOT (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0') AND NOT (substr(id::text, 15, 1) = '5' AND substr(id::text, 20, 1) = '1')) AS is_file_row, (substr(id::text, 15, 1) = '5' AND substr(id::text, 20, 1) = '1') AS is_version,
   id::text IN (SELECT properties ->> 'repeats_event' FROM sample WHERE properties ->> 'repeats_event' IS NOT NULL) AS has_skipped_row,
   (items_total > 0) IS TRUE AND order_id IS NOT NULL AND (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0') AND EXISTS (
   SELECT FROM event e
@@ -212,5 +212,5 @@ SELECT (SELECT count(*) FROM unit_sample) AS units, person, unit_key, type, occu
     AND (SELECT type FROM unit WHERE key = e.unit_key) = (SELECT type FROM unit WHERE key = sample.unit_key)
     OFFSET 0) AS has_other_buyer
 FROM sample
-WHERE type = ANY ($2)
+WHERE type = ANY ($2) AND (order_id IS NULL OR coalesce(sender, 1) = 1)
 ORDER BY occurred_at, id;

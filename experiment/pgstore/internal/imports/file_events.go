@@ -167,7 +167,7 @@ func (b eventBatch) storePlainEvents(ctx context.Context, tx pgx.Tx, now time.Ti
 func (b eventBatch) compareSkippedRows(ctx context.Context, tx pgx.Tx, copies []eventRow) (notes []string, err error) {
 	var others map[[16]byte]bool
 	if b.file.IDs == experiment.IDsFromColumn { // An ID that is derived from a row's content cannot belong to a different event.
-		others, notes, err = findReusedIDs(ctx, tx, b.rows)
+		others, notes, err = findReusedIDs(ctx, tx, b.rows, b.part.DefaultTime)
 	} else {
 		notes, err = detachStoredRefunds(ctx, tx, b.rows)
 	}

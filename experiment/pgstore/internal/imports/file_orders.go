@@ -31,6 +31,8 @@ const (
 	// xpd cannot tell such a row from the restore of an archive by its original files.
 	archivedOrderWarning = "the order is archived, so a row that equals an archived row counts as that row, and not as a correction; " +
 		"if the order has changed back to an earlier total, load the file again after the restore"
+	placingTimeWarning = "the row has the stored total with a later time, but the order keeps its time of placing; " +
+		"if the earlier time was wrong, load the file again with the order's time as --changed-at-column, or as a feed's changed_at"
 	stoppedRunWarning = "the correction applies from now, so stopped experiments keep the earlier total and buyer; " +
 		"if the earlier load was wrong, load the file again with the order's time as --changed-at-column, or as a feed's changed_at"
 )
@@ -243,6 +245,15 @@ func (o *fileOrder) repeatsStoredTime() bool {
 	return slices.ContainsFunc(o.stored, func(t orderTotal) bool { return t.OccurredAt.Equal(at) })
 }
 
+// changesOnlyTime reports whether the order's only row is new, and differs from the order's only stored total just by a later time.
+func (o *fileOrder) changesOnlyTime() bool {
+	if len(o.rows) != 1 || len(o.stored) != 1 || !o.stored[0].isFromFile() || !o.stored[0].ValidFrom.IsZero() {
+		return false
+	}
+	row := newOrderTotal(o.lastRow(), time.Time{})
+	return row.id != o.stored[0].id && row.hasSameAmount(o.stored[0]) && row.OccurredAt.Sub(o.stored[0].OccurredAt) > experiment.ClockSkew
+}
+
 // correctOrders moves orders to their corrected buyers. The result has the numbers of corrected orders and any warnings.
 func correctOrders(
 	ctx context.Context, tx pgx.Tx, events []experiment.Event, file EventFile, now time.Time,
@@ -256,7 +267,7 @@ func correctOrders(
 		return rest, result, err
 	}
 	var moved, changed, undated []*fileOrder
-	var ambiguous, unrestorable, cancelled []string
+	var ambiguous, unrestorable, cancelled, retimed []string
 	orders, outdated := rest.skipOutdated(orders)
 	for _, o := range orders {
 		switch {
@@ -280,6 +291,8 @@ func correctOrders(
 		}
 		if c.cancelled {
 			cancelled = append(cancelled, o.Order)
+		} else if o.changesOnlyTime() {
+			retimed = append(retimed, o.Order)
 		}
 	}
 	refunded, err := findRefundedOrders(ctx, tx, changed)
@@ -301,7 +314,7 @@ func correctOrders(
 		describeOrders(unrestorable, "reports ignore the row, because an earlier load moved the order to another buyer, and xpd cannot identify that buyer; "+
 			"to restore the order, void the other buyer's purchase and give the row a later timestamp"),
 		describeOrders(duplicateIDs, "the file has the order ID under several units, so each unit has its own order, and xpd corrected no buyers in this batch"),
-		describeOrders(ambiguous, ambiguousBuyerWarning), describeOrders(archived, archivedOrderWarning),
+		describeOrders(ambiguous, ambiguousBuyerWarning), describeOrders(archived, archivedOrderWarning), describeOrders(retimed, placingTimeWarning),
 		describeOrders(cancelled, "a cancellation with the same timestamp still applies; to undo the cancellation, give the row a later timestamp"),
 		describeOrders(leftBehind, "the earlier buyer keeps refunds or purchases that were sent through the API; send the refunds again with the new buyer"),
 	)

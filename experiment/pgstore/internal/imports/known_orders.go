@@ -79,14 +79,25 @@ func (o *knownOrder) isVoided() bool {
 	})
 }
 
-// findRepeated returns the application's last total that the row repeats.
-func (o *knownOrder) findRepeated() (repeated twin, found bool) {
-	for _, t := range o.sent {
+// isRepeated reports whether the row repeats a total of the application.
+func (o *knownOrder) isRepeated() bool {
+	return slices.ContainsFunc(o.sent, func(t twin) bool { return t.fields.matchAmountsOf(o.row.event) })
+}
+
+// findDiscounts returns the discounts of the last stored total that the row repeats. A version ignores earlier versions, because its table
+// may have removed their discounts.
+func (o *knownOrder) findDiscounts(isVersion bool) (discounts int64) {
+	totals := slices.Clone(o.sent)
+	if !isVersion {
+		totals = slices.Concat(totals, o.versions, o.rows)
+	}
+	slices.SortStableFunc(totals, func(a, b twin) int { return a.receivedAt.Compare(b.receivedAt) })
+	for _, t := range totals {
 		if t.fields.matchAmountsOf(o.row.event) {
-			repeated, found = t, true
+			discounts = t.fields.discounts
 		}
 	}
-	return repeated, found
+	return discounts
 }
 
 // isCurrent reports whether the row repeats the application's effective total. The application must have sent a total.

@@ -16,7 +16,7 @@ const (
 		"to restore that total, send it through the API"
 	voidedOrderWarning       = "the row was skipped, because it repeats a purchase that was voided; to count the order again, send it through the API"
 	erasedOrderWarning       = "the row was skipped, because xpd has the order under an erased buyer; to correct the order, load the row with --changed-at-column"
-	keptDiscountsNote        = "the row has no discounts, so the order keeps those of its purchase event; to remove the discounts, give the row discounts of 0"
+	keptDiscountsNote        = "the row has no discounts, so the order keeps its stored discounts; to remove the discounts, give the row discounts of 0"
 	lostDiscountsWarning     = "the row has another total and no discounts, so the order loses the discounts of its purchase event; to keep them, load the discounts too"
 	versionPropertiesWarning = "the file's properties do not fully apply to %s, whose versions come from a trigger, a query or a file with times of change " +
 		"and lack %s; stopped runs and changed orders get these properties only if the versions have them"
@@ -39,21 +39,17 @@ func (p *totalsPlan) add(o knownOrder, isVersion, isCounted bool) {
 		return
 	}
 	e := *r.event
-	sent, isRepeated := o.findRepeated()
-	if isRepeated && e.Discounts == nil && sent.fields.discounts != 0 {
-		e.Discounts, p.edited[r.id] = &sent.fields.discounts, &e
+	if discounts := o.findDiscounts(isVersion); e.Discounts == nil && discounts != 0 {
+		e.Discounts, p.edited[r.id], p.discounted = &discounts, &e, append(p.discounted, e.Order)
 	}
 	if isVersion {
-		if p.edited[r.id] != nil {
-			p.discounted = append(p.discounted, e.Order)
-		}
 		return
 	}
 	if !o.at.Equal(e.OccurredAt) {
 		e.OccurredAt, p.edited[r.id] = o.at, &e
 	}
 	switch {
-	case isRepeated:
+	case o.isRepeated():
 		p.repeated, p.isSkipped[r.id] = append(p.repeated, r.asTwin(o.sent[0])), !o.isCurrent() || len(o.rows) == 0 && o.isOnlyRow
 		if !o.isCurrent() && !isCounted {
 			p.undone = append(p.undone, e.Order)

@@ -8,11 +8,12 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/experiment/pgstore/internal/tables"
 	"github.com/xpd-platform/xpd/internal/words"
 )
 
 const readEventContentSQL = `
-SELECT id, unit_key, type, coalesce(order_id, ''), coalesce(currency, ''), coalesce(items_total, 0), coalesce(discounts, 0), coalesce(value, 0)
+SELECT id, unit_key, type, coalesce(order_id, ''), coalesce(currency, ''), coalesce(items_total, 0), coalesce(discounts, 0), coalesce(value, 0), occurred_at
 FROM event WHERE id = ANY ($1::uuid[])`
 
 // eventContent holds the fields of a stored event that show whether a row with the same ID is the same event.
@@ -21,6 +22,7 @@ type eventContent struct {
 	eventType, order, currency string
 	itemsTotal, discounts      int64
 	value                      float64
+	at                         time.Time
 }
 
 // matchesRow reports whether r has the stored type, order and amounts. It ignores xpd's own changes: voiding an event and
@@ -33,6 +35,12 @@ func (c eventContent) matchesRow(r eventRow) bool {
 		c.itemsTotal == valueOrZero(e.ItemsTotal) && c.discounts == valueOrZero(e.Discounts) && c.value == valueOrZero(e.Value)
 }
 
+// hasOtherTime reports whether a row has a time that xpd ignores. A UUID identifies an event whatever its time, and an order's total can
+// have the time of its purchase event.
+func (c eventContent) hasOtherTime(r eventRow, defaultTime time.Time) bool {
+	return isDerived(r.id) && !tables.IsOrderTotal(r.event) && !r.event.OccurredAt.Equal(defaultTime) && c.at.Sub(r.event.OccurredAt).Abs() >= time.Second
+}
+
 func valueOrZero[T any](p *T) (value T) {
 	if p != nil {
 		value = *p
@@ -41,7 +49,7 @@ func valueOrZero[T any](p *T) (value T) {
 }
 
 // findReusedIDs returns the IDs of the rows that loadEvents has skipped because different events have these IDs, and a warning about the rows.
-func findReusedIDs(ctx context.Context, tx pgx.Tx, rows []eventRow) (map[[16]byte]bool, []string, error) {
+func findReusedIDs(ctx context.Context, tx pgx.Tx, rows []eventRow, defaultTime time.Time) (map[[16]byte]bool, []string, error) {
 	byID := make(map[[16]byte]*eventRow, len(rows))
 	for i := range rows {
 		byID[rows[i].id] = &rows[i]
@@ -51,8 +59,8 @@ func findReusedIDs(ctx context.Context, tx pgx.Tx, rows []eventRow) (map[[16]byt
 	var first *eventRow
 	skipped := map[[16]byte]bool{}
 	stored, _ := tx.Query(ctx, readEventContentSQL, idsOfEvents(rows)) //nolint:rowserrcheck // ForEachRow returns the errors of Query and of the rows.
-	_, err := pgx.ForEachRow(stored, []any{&id, &c.unit, &c.eventType, &c.order, &c.currency, &c.itemsTotal, &c.discounts, &c.value}, func() error {
-		if r := byID[id]; !c.matchesRow(*r) {
+	_, err := pgx.ForEachRow(stored, []any{&id, &c.unit, &c.eventType, &c.order, &c.currency, &c.itemsTotal, &c.discounts, &c.value, &c.at}, func() error {
+		if r := byID[id]; !c.matchesRow(*r) || c.hasOtherTime(*r, defaultTime) {
 			if skipped[id] = true; first == nil || r.row < first.row {
 				first = r
 			}
@@ -67,6 +75,6 @@ func findReusedIDs(ctx context.Context, tx pgx.Tx, rows []eventRow) (map[[16]byt
 	if first.event.Order != "" {
 		example += fmt.Sprintf(", order %q", first.event.Order)
 	}
-	return skipped, []string{"skipped " + words.CountNoun(len(skipped), "event") + " whose ID is already stored with another amount, order or type (first: " +
+	return skipped, []string{"skipped " + words.CountNoun(len(skipped), "event") + " whose ID is already stored with another time, amount, order or type (first: " +
 		example + "); give each event and each correction its own ID"}, nil
 }

@@ -147,7 +147,7 @@ func (s storedTwins) listTwins(r eventRow) []twin {
 	twins = slices.Clone(twins)
 	for _, t := range s.byOrder[orderKey{r.unit, r.event.Order}] {
 		isListed := t.fields == fields && t.at.Unix() == second
-		if !isListed && t.isFromAPI() && t.fields.matchAmountsOf(r.event) && t.at.Sub(r.event.OccurredAt).Abs() <= sameDayWithin {
+		if !isListed && t.isFromAPI() && !t.isFromBrowser && t.fields.matchAmountsOf(r.event) && t.at.Sub(r.event.OccurredAt).Abs() <= sameDayWithin {
 			twins = append(twins, t)
 		}
 	}

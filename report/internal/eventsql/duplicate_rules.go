@@ -1,0 +1,165 @@
+package eventsql
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/report/content"
+)
+
+// isRow reports whether the event comes from a file or a table.
+func (e *sampledEvent) isRow() bool { return e.IsFileRow || e.IsVersion }
+
+// mayBeDate reports whether the event's time is midnight in some time zone.
+func (e *sampledEvent) mayBeDate() bool {
+	return e.OccurredAt.Truncate(15 * time.Minute).Equal(e.OccurredAt)
+}
+
+func (e *sampledEvent) distanceTo(other *sampledEvent) time.Duration {
+	return e.OccurredAt.Sub(other.OccurredAt).Abs()
+}
+
+// mayRepeat reports whether a row may be the event other, which has the same user and type. The events do not belong to one order.
+func (e *sampledEvent) mayRepeat(other *sampledEvent) bool {
+	isSameSecond := e.OccurredAt.Unix() == other.OccurredAt.Unix()
+	switch {
+	case e == other, e.ItemsTotal != other.ItemsTotal, e.Currency != other.Currency:
+		return false
+	case e.Item != "" && other.Item != "" && e.Item != other.Item, e.Value != nil && other.Value != nil && *e.Value != *other.Value:
+		return false
+	case e.OrderID != "" && other.OrderID != "": // Two sources can number one order differently.
+		return e.OrderID != other.OrderID && e.ItemsTotal > 0 && !other.isRow() && e.distanceTo(other) <= experiment.ClockSkew
+	case other.HasSkippedRow && e.Type != experiment.EventPurchase && !isSameSecond: // The file has another row for that event.
+		return false
+	case e.IsFileRow && other.IsFileRow: // One file can have equal events of one ID.
+		return e.UnitKey != other.UnitKey && isSameSecond
+	}
+	return e.distanceTo(other) <= experiment.ClockSkew
+}
+
+// sampledOrder has the events of one order.
+type sampledOrder []*sampledEvent
+
+func (o sampledOrder) has(matches func(*sampledEvent) bool) bool {
+	return slices.ContainsFunc(o, matches)
+}
+
+// hasOtherBuyer reports whether a file has the order under another buyer, and the application has not cancelled it.
+func (o sampledOrder) hasOtherBuyer() bool {
+	return o.has(func(e *sampledEvent) bool { return e.HasOtherBuyer }) && !o.has(func(e *sampledEvent) bool { return e.ItemsTotal == 0 })
+}
+
+// lacksDiscounts reports whether a row repeats a total that has discounts, although no row has any.
+func (o sampledOrder) lacksDiscounts() bool {
+	isRepeated := func(sent *sampledEvent) bool {
+		return sent.Discounts > 0 && o.has(func(e *sampledEvent) bool { return e.isRow() && e.ItemsTotal == sent.ItemsTotal })
+	}
+	return o.has(isRepeated) && !o.has(func(e *sampledEvent) bool { return e.isRow() && e.Discounts > 0 })
+}
+
+// overrulesTable reports whether the effective total is a purchase event with other amounts than the order's last version. An application
+// cancels the orders whose rows it has deleted, so a cancellation is no disagreement.
+func (o sampledOrder) overrulesTable() bool {
+	var totals, versions []experiment.OrderTotal
+	for _, e := range o {
+		t := experiment.OrderTotal{
+			ItemsTotal: e.ItemsTotal, Discounts: e.Discounts, OccurredAt: e.OccurredAt, ReceivedAt: e.ReceivedAt,
+			CreatedAt: *cmp.Or(e.CreatedAt, new(time.Time)), ValidFrom: *cmp.Or(e.ValidFrom, new(time.Time)), IsImported: e.isRow(),
+		}
+		if e.ItemsTotal >= 0 {
+			totals = append(totals, t)
+		}
+		if e.ItemsTotal >= 0 && e.IsVersion {
+			versions = append(versions, t)
+		}
+	}
+	if len(versions) == 0 {
+		return false
+	}
+	effective, table := experiment.Standing(totals), experiment.Standing(versions)
+	return !effective.IsImported && effective.ItemsTotal > 0 && (effective.ItemsTotal != table.ItemsTotal || effective.Discounts != table.Discounts)
+}
+
+// repeatsRefund reports whether a file's refund may be another refund of the order. That refund comes from the API and has no row of its own,
+// or has the same amount, and a time on the day that the row gives.
+func (o sampledOrder) repeatsRefund() bool {
+	refunds := sampledOrder(slices.DeleteFunc(slices.Clone(o), func(e *sampledEvent) bool { return e.ItemsTotal >= 0 }))
+	return refunds.has(func(row *sampledEvent) bool {
+		return row.IsFileRow && refunds.has(func(other *sampledEvent) bool {
+			isEqual := other != row && other.ItemsTotal == row.ItemsTotal
+			if !other.IsFileRow {
+				return !other.HasSkippedRow || isEqual && row.distanceTo(other) < time.Second
+			}
+			isOnThatDay := row.mayBeDate() && !other.mayBeDate() && other.OccurredAt.After(row.OccurredAt) && row.distanceTo(other) < 24*time.Hour
+			return isEqual && (isOnThatDay || row.UnitKey != other.UnitKey && row.distanceTo(other) < time.Second)
+		})
+	})
+}
+
+// duplicateCounts describes the sampled events of one type.
+type duplicateCounts struct {
+	content.SuspectedDuplicates
+
+	rows   int64
+	likely int64 // the pairs of purchases, and the pairs within one second
+	near   int64 // the other pairs
+}
+
+// addUser counts the events that one user has of one type.
+func (c *duplicateCounts) addUser(events []*sampledEvent) {
+	orders := map[string]sampledOrder{}
+	for _, e := range events {
+		if e.OrderID != "" {
+			orders[e.OrderID] = append(orders[e.OrderID], e)
+		}
+	}
+	count := func(n *int64, condition bool) {
+		if condition {
+			*n++
+		}
+	}
+	hasBothSources := map[string]bool{}
+	for id, o := range orders {
+		count(&c.OtherBuyer, o.hasOtherBuyer())
+		count(&c.Undiscounted, o.lacksDiscounts() && !o.overrulesTable())
+		count(&c.Overruled, o.overrulesTable())
+		count(&c.Refunded, o.repeatsRefund())
+		hasBothSources[id] = o.has((*sampledEvent).isRow) && o.has(func(e *sampledEvent) bool { return !e.isRow() && e.ItemsTotal >= 0 })
+	}
+	c.addPairs(events, hasBothSources)
+}
+
+// addPairs puts each event into at most one pair. Two orders are no pair if both sources know one of them.
+func (c *duplicateCounts) addPairs(events []*sampledEvent, hasBothSources map[string]bool) {
+	isPaired := map[*sampledEvent]bool{}
+	for _, row := range events {
+		if !row.isRow() {
+			continue
+		}
+		c.rows++
+		others := slices.DeleteFunc(slices.Clone(events), func(e *sampledEvent) bool {
+			areSeparateOrders := row.OrderID != "" && e.OrderID != "" && (hasBothSources[row.OrderID] || hasBothSources[e.OrderID])
+			return isPaired[row] || isPaired[e] || areSeparateOrders || !row.mayRepeat(e)
+		})
+		if len(others) == 0 {
+			continue
+		}
+		other := slices.MinFunc(others, func(a, b *sampledEvent) int { return cmp.Compare(row.distanceTo(a), row.distanceTo(b)) })
+		if isPaired[row], isPaired[other] = true, true; row.Type == experiment.EventPurchase || row.distanceTo(other) < time.Second && !row.mayBeDate() {
+			c.likely++
+		} else {
+			c.near++
+		}
+	}
+}
+
+// countSuspects ignores a few near pairs, because a user can be active at the moment at which a backfill ends and the live events begin.
+func (c *duplicateCounts) countSuspects() int64 {
+	const oneIn = 10
+	if c.near*oneIn < c.rows {
+		return c.likely
+	}
+	return c.likely + c.near
+}
