@@ -85,7 +85,7 @@ func (o sampledOrder) overrulesTable() bool {
 // repeatsRefund reports whether a file's refund may be another refund of the order. That refund comes from the API and has no row of its own,
 // or has the same amount, and a time on the day that the row gives.
 func (o sampledOrder) repeatsRefund() bool {
-	refunds := sampledOrder(slices.DeleteFunc(slices.Clone(o), func(e *sampledEvent) bool { return e.ItemsTotal >= 0 }))
+	refunds := slices.DeleteFunc(slices.Clone(o), func(e *sampledEvent) bool { return e.ItemsTotal >= 0 })
 	return refunds.has(func(row *sampledEvent) bool {
 		return row.IsFileRow && refunds.has(func(other *sampledEvent) bool {
 			isEqual := other != row && other.ItemsTotal == row.ItemsTotal

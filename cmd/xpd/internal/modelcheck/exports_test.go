@@ -39,7 +39,8 @@ func (s *sender) addExports() {
 
 // chooseSkew returns the difference between the time in a table and the timestamp of the event.
 func (s *sender) chooseSkew() time.Duration {
-	return pick[time.Duration](s.random, 0, 3*time.Millisecond, 2*time.Second, 90*time.Second) * pick[time.Duration](s.random, -1, 1)
+	skew := pick(s.random, 0, 3*time.Millisecond, 2*time.Second, 90*time.Second)
+	return pick(s.random, -skew, skew)
 }
 
 func (s *sender) export(m message, round int) {
