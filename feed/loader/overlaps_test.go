@@ -175,11 +175,23 @@ func TestOrders_fromTheAPIAndFromAFile(t *testing.T) {
 func TestOrders_changeOnTheDayOfTheirPlacing(t *testing.T) {
 	t.Parallel()
 	b := newFixture(t)
-	b.record(newPurchase("7", "ann", "10:01:02", 500))
+	b.record(newPurchase("7", "ann", "10:01:04", 500))
 	e := newPurchase("7", "ann", "10:01:02", 300)
 	e.ID, e.ChangedAt = experiment.EventID(uuid.New()), timeInJanuary("00:00:00")
 	testkit.Must(b.node.Store.ImportEvents(t.Context(), []experiment.Event{e}))(t)
-	b.expectQuery(`SELECT items_total FROM event WHERE valid_from >= occurred_at AND created_at >= occurred_at`, "300")
+	b.expectQuery(`SELECT items_total FROM event WHERE least(valid_from, created_at) > '2026-01-02T10:01:04Z'`, "300")
+}
+
+func TestOrders_refundsPairWithTheClosestEvent(t *testing.T) {
+	t.Parallel()
+	b := newFixture(t)
+	var lines []string
+	for i := range 20 {
+		b.record(newPurchase(fmt.Sprint(i), "ann", "10:01:02", -100))
+		lines = append(lines, fmt.Sprint(i, ",ann,2026-01-02T10:01:04Z,-1"), fmt.Sprint(i, ",ann,2026-01-02T15:01:02Z,-1"))
+	}
+	b.newImportLoader()(lines...)
+	b.expectQuery(`SELECT count(*) FROM event WHERE type = 'purchase' GROUP BY occurred_at`, "20 20")
 }
 
 func TestEvents_ownRefundsApplyToStoredRefunds(t *testing.T) {

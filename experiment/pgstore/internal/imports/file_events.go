@@ -51,8 +51,8 @@ func (b eventBatch) withEvents(events []experiment.Event) eventBatch {
 }
 
 // withChangesAfterPlacing returns the batch with a later time for each change that has only the date of the day on which its order was placed.
-// At midnight, the change would precede the order's first version.
-func (b eventBatch) withChangesAfterPlacing() eventBatch {
+// At midnight, the change would precede the order's first version or purchase event, which can follow the placing by minutes.
+func (b eventBatch) withChangesAfterPlacing(now time.Time) eventBatch {
 	isTooEarly := func(e experiment.Event) bool {
 		lead := e.OccurredAt.Sub(e.ChangedAt)
 		return lead > experiment.ClockSkew && lead < sameDayWithin && !isPrecise(e.ChangedAt)
@@ -63,7 +63,7 @@ func (b eventBatch) withChangesAfterPlacing() eventBatch {
 	events := slices.Clone(b.events)
 	for i, e := range events {
 		if isTooEarly(e) {
-			events[i].ChangedAt = e.OccurredAt.Add(time.Second)
+			events[i].ChangedAt = e.OccurredAt.Add(min(max(now.Sub(e.OccurredAt), time.Second), experiment.ClockSkew))
 		}
 	}
 	return b.withEvents(events)
@@ -78,7 +78,7 @@ func (b eventBatch) store(ctx context.Context, tx pgx.Tx, now time.Time) (result
 			return result, err
 		}
 	}
-	b = b.withChangesAfterPlacing()
+	b = b.withChangesAfterPlacing(now)
 	notes, err := reconcileTotals(ctx, tx, &b)
 	if err != nil {
 		return result, err

@@ -1,6 +1,7 @@
 package imports
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -42,7 +43,7 @@ type repetition struct {
 }
 
 // findRepetitions pairs the batch's rows that isSelected accepts with their twins. Each twin stands for one row, and for none if the
-// batch also has the twin's own row.
+// batch also has the twin's own row. The rows that are closest to a twin choose first.
 func (b eventBatch) findRepetitions(ctx context.Context, tx pgx.Tx, isSelected func(*experiment.Event) bool) (found []repetition, twins storedTwins, err error) {
 	rows := slices.DeleteFunc(slices.Clone(b.rows), func(r eventRow) bool { return !isSelected(r.event) })
 	if len(rows) == 0 || b.file.IDs == experiment.IDsFromSender {
@@ -56,6 +57,7 @@ func (b eventBatch) findRepetitions(ctx context.Context, tx pgx.Tx, isSelected f
 	}
 	isStored, err := findStoredKeys(ctx, tx, `SELECT id FROM event WHERE id = ANY ($1::uuid[])`, idsOfEvents(rows))
 	isTaken := map[experiment.EventID]bool{}
+	slices.SortStableFunc(rows, func(a, b eventRow) int { return cmp.Compare(twins.distanceFrom(a), twins.distanceFrom(b)) })
 	for _, r := range rows {
 		alike := twins.listTwins(r)
 		if i := slices.IndexFunc(alike, func(t twin) bool { return t.id == twins.ofSkipped[r.id] }); i >= 0 {

@@ -1,6 +1,7 @@
 package imports
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -137,7 +138,7 @@ func (s storedTwins) add(unit experiment.UnitKey, t twin) {
 	}
 }
 
-// listTwins returns the events that a row may repeat, those in the row's second first.
+// listTwins returns the events that a row may repeat. For the refund of an order, the closest event is first.
 func (s storedTwins) listTwins(r eventRow) []twin {
 	second, fields := r.event.OccurredAt.Unix(), fieldsOf(r.event)
 	twins := s.bySecond[secondKey{r.unit, second, fields}]
@@ -147,12 +148,18 @@ func (s storedTwins) listTwins(r eventRow) []twin {
 	twins = slices.Clone(twins)
 	for _, t := range s.byOrder[orderKey{r.unit, r.event.Order}] {
 		isListed := t.fields == fields && t.at.Unix() == second
-		if !isListed && t.isFromAPI() && !t.isFromBrowser && t.fields.matchAmountsOf(r.event) && t.at.Sub(r.event.OccurredAt).Abs() <= sameDayWithin {
+		if !isListed && t.isFromAPI() && !t.isFromBrowser && t.fields.matchAmountsOf(r.event) && t.distanceFrom(r) <= sameDayWithin {
 			twins = append(twins, t)
 		}
 	}
+	slices.SortStableFunc(twins, func(a, b twin) int { return cmp.Compare(a.distanceFrom(r), b.distanceFrom(r)) })
 	return twins
 }
+
+func (t twin) distanceFrom(r eventRow) time.Duration { return t.at.Sub(r.event.OccurredAt).Abs() }
+
+// distanceFrom returns the time between a row and its first twin. The row must have a twin.
+func (s storedTwins) distanceFrom(r eventRow) time.Duration { return s.listTwins(r)[0].distanceFrom(r) }
 
 // limitMatch returns the best match that a twin can have with a row, given the skipped rows that the twin stands for. Such a row can be the
 // row r with other columns.
