@@ -37,7 +37,7 @@ WITH unit_sample AS MATERIALIZED (
 	CROSS JOIN LATERAL unnest(ids) AS own (key)
 	CROSS JOIN LATERAL (
 		SELECT * FROM event WHERE unit_key = own.key AND occurred_at BETWEEN $3 AND $4 AND btrim(type, '()') = ANY ($2) AND received_at <= $5
-			AND (valid_from > $4) IS NOT TRUE
+			AND (valid_from > $4) IS NOT TRUE AND (isfinite(received_at) AND isfinite(created_at) AND isfinite(valid_from)) IS NOT FALSE
 		ORDER BY occurred_at DESC LIMIT 100
 	) e
 )
