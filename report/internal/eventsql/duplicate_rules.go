@@ -6,16 +6,12 @@ import (
 	"time"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/rowid"
 	"github.com/xpd-platform/xpd/report/content"
 )
 
 // isRow reports whether the event comes from a file or a table.
 func (e *sampledEvent) isRow() bool { return e.IsFileRow || e.IsVersion }
-
-// mayBeDate reports whether the event's time is midnight in some time zone.
-func (e *sampledEvent) mayBeDate() bool {
-	return e.OccurredAt.Truncate(15 * time.Minute).Equal(e.OccurredAt)
-}
 
 func (e *sampledEvent) distanceTo(other *sampledEvent) time.Duration {
 	return e.OccurredAt.Sub(other.OccurredAt).Abs()
@@ -92,7 +88,7 @@ func (o sampledOrder) repeatsRefund() bool {
 			if !other.IsFileRow {
 				return !other.HasSkippedRow || isEqual && row.distanceTo(other) < time.Second
 			}
-			isOnThatDay := row.mayBeDate() && !other.mayBeDate() && other.OccurredAt.After(row.OccurredAt) && row.distanceTo(other) < 24*time.Hour
+			isOnThatDay := rowid.MayBeDate(row.OccurredAt) && !rowid.MayBeDate(other.OccurredAt) && other.OccurredAt.After(row.OccurredAt) && row.distanceTo(other) < 24*time.Hour
 			return isEqual && (isOnThatDay || row.UnitKey != other.UnitKey && row.distanceTo(other) < time.Second)
 		})
 	})
@@ -147,7 +143,7 @@ func (c *duplicateCounts) addPairs(events []*sampledEvent, hasBothSources map[st
 			continue
 		}
 		other := slices.MinFunc(others, func(a, b *sampledEvent) int { return cmp.Compare(row.distanceTo(a), row.distanceTo(b)) })
-		if isPaired[row], isPaired[other] = true, true; row.Type == experiment.EventPurchase || row.distanceTo(other) < time.Second && !row.mayBeDate() {
+		if isPaired[row], isPaired[other] = true, true; row.Type == experiment.EventPurchase || row.distanceTo(other) < time.Second && !rowid.MayBeDate(row.OccurredAt) {
 			c.likely++
 		} else {
 			c.near++

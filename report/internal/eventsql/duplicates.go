@@ -8,6 +8,7 @@ import (
 
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/internal/ordertable"
+	"github.com/xpd-platform/xpd/internal/rowid"
 	"github.com/xpd-platform/xpd/report/content"
 )
 
@@ -44,7 +45,7 @@ WITH unit_sample AS MATERIALIZED (
 SELECT (SELECT count(*) FROM unit_sample) AS units, person, unit_key, type, occurred_at, value, coalesce(items_total, 0) AS items_total,
 	coalesce(discounts, 0) AS discounts, coalesce(currency::text, '') AS currency, coalesce(order_id, '') AS order_id,
 	coalesce(properties ->> 'item', '') AS item, received_at, created_at, valid_from, ` + isStoredFileRowSQL + ` AS is_file_row, ` + ordertable.FromTableSQL + ` AS is_version,
-	id::text IN (SELECT properties ->> 'repeats_event' FROM sample WHERE properties ->> 'repeats_event' IS NOT NULL) AS has_skipped_row,
+	id::text IN (SELECT properties ->> '` + rowid.RepeatsProperty + `' FROM sample WHERE properties ->> '` + rowid.RepeatsProperty + `' IS NOT NULL) AS has_skipped_row,
 	(items_total > 0) IS TRUE AND order_id IS NOT NULL AND ` + ordertable.NotFromFileSQL + ` AND EXISTS (
 		SELECT FROM event e
 		WHERE e.order_id = sample.order_id AND ` + ordertable.IndexedSQL + ` AND e.type = 'purchase' AND e.unit_key <> ALL (ids) AND ` + isStoredFileRowSQL + `

@@ -13,17 +13,14 @@ import (
 // if the event came through the API, if a file is loaded with other columns, or if the source has given the row to another ID of the user.
 // An application rarely gives an event exactly the time that its table has, so the times of an order's events may differ.
 
-// coarsestStep divides every date in any time zone, and every full hour. Separate events often share such a timestamp.
-const coarsestStep = 15 * time.Minute
-
 // sameDayWithin is the largest difference between the times that two sources give to one order or one refund. One source may have only the date.
 const sameDayWithin = 24 * time.Hour
 
 // isPrecise reports whether a timestamp is unlikely to be a date or an hour.
-func isPrecise(at time.Time) bool { return !at.Truncate(coarsestStep).Equal(at) }
+func isPrecise(at time.Time) bool { return !rowid.MayBeDate(at) }
 
 // twinProperty has the ID of the twin of a skipped row. Such a row is stored as a voided event, so that later batches know the pair.
-const twinProperty = "repeats_event"
+const twinProperty = rowid.RepeatsProperty
 
 // sharedFields has the fields that a row shares with its twins, apart from the user and the time.
 type sharedFields struct {
