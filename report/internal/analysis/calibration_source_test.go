@@ -219,10 +219,20 @@ func (s sampleSource) sortedValues(cell int16) (values []int64) {
 	return values
 }
 
-func (s sampleSource) Quantile(_ context.Context, m experiment.Metric, cell int16, _ string) (CellQuantile, error) {
+func (s sampleSource) Quantiles(_ context.Context, m experiment.Metric, _ string) (map[int16]CellQuantile, error) {
+	quantiles := map[int16]CellQuantile{}
+	for _, u := range s.units {
+		if _, ok := quantiles[u.cell]; !ok {
+			quantiles[u.cell] = s.computeQuantile(m, u.cell)
+		}
+	}
+	return quantiles, nil
+}
+
+func (s sampleSource) computeQuantile(m experiment.Metric, cell int16) CellQuantile {
 	values := s.sortedValues(cell)
 	if len(values) == 0 {
-		return CellQuantile{}, nil
+		return CellQuantile{}
 	}
 	at := interpolateQuantile(values, m.Quantile)
 	d := robust.NewDistribution(m.Quantile, at, s.countAround(cell, at))
@@ -236,7 +246,7 @@ func (s sampleSource) Quantile(_ context.Context, m experiment.Metric, cell int1
 		}
 		below = upto
 	}
-	return NewCellQuantile(d), nil
+	return NewCellQuantile(d)
 }
 
 func (s sampleSource) countAround(cell int16, threshold float64) (c robust.EventCounts) {

@@ -75,6 +75,10 @@ func withoutAmount(u *content.Unsigned) *content.Unsigned {
 
 // compareQuantilesIn returns the results of a quantile in one currency, which is empty unless m measures money.
 func (d *Design) compareQuantilesIn(ctx context.Context, s Source, m experiment.Metric, arms []Arm, currency string) ([]content.Result, error) {
+	quantiles, err := s.Quantiles(ctx, m, currency)
+	if err != nil {
+		return nil, err
+	}
 	byStratum := make([]map[int16]sums, len(arms[0].unitsByStratum))
 	for stratum := range byStratum {
 		byStratum[stratum] = map[int16]sums{}
@@ -82,10 +86,7 @@ func (d *Design) compareQuantilesIn(ctx context.Context, s Source, m experiment.
 			if a.unitsByStratum[stratum] == 0 {
 				continue
 			}
-			q, err := s.Quantile(ctx, m, cell(stratum, a.No), currency)
-			if err != nil {
-				return nil, err
-			}
+			q := quantiles[cell(stratum, a.No)]
 			byStratum[stratum][a.No] = sums{summary: stats.Summary{N: q.Points.N}, quantile: q, converted: q.Units}
 		}
 	}

@@ -3,6 +3,7 @@ package analysis
 import (
 	"context"
 	"fmt"
+	"maps"
 	"time"
 
 	"github.com/xpd-platform/xpd/experiment"
@@ -74,13 +75,13 @@ func (n recordingSource) Sums(ctx context.Context, m experiment.Metric, caps Cap
 	return n.goal.Rows, err
 }
 
-func (n recordingSource) Quantile(ctx context.Context, m experiment.Metric, cell int16, currency string) (CellQuantile, error) {
-	q, err := n.Source.Quantile(ctx, m, cell, currency)
+func (n recordingSource) Quantiles(ctx context.Context, m experiment.Metric, currency string) (map[int16]CellQuantile, error) {
+	quantiles, err := n.Source.Quantiles(ctx, m, currency)
 	if n.goal.quantilesIn(currency) == nil {
 		n.goal.MoneyQuantiles[currency] = map[int16]CellQuantile{}
 	}
-	n.goal.quantilesIn(currency)[cell] = q
-	return q, err
+	maps.Copy(n.goal.quantilesIn(currency), quantiles)
+	return quantiles, err
 }
 
 func (n recordingSource) NeverReceived(ctx context.Context, m experiment.Metric) (_ string, err error) {
@@ -116,8 +117,8 @@ func (r replaySource) Sums(context.Context, experiment.Metric, Caps) ([]SumsRow,
 	return r.goal.Rows, nil
 }
 
-func (r replaySource) Quantile(_ context.Context, _ experiment.Metric, cell int16, currency string) (CellQuantile, error) {
-	return r.goal.quantilesIn(currency)[cell], nil
+func (r replaySource) Quantiles(_ context.Context, _ experiment.Metric, currency string) (map[int16]CellQuantile, error) {
+	return r.goal.quantilesIn(currency), nil
 }
 
 func (r replaySource) NeverReceived(context.Context, experiment.Metric) (string, error) {
@@ -170,8 +171,8 @@ func (s recordedSource) Sums(_ context.Context, m experiment.Metric, _ Caps) ([]
 	return s.r.Sums[m.Key].Rows, nil
 }
 
-func (s recordedSource) Quantile(_ context.Context, m experiment.Metric, cell int16, currency string) (CellQuantile, error) {
-	return s.r.Sums[m.Key].quantilesIn(currency)[cell], nil
+func (s recordedSource) Quantiles(_ context.Context, m experiment.Metric, currency string) (map[int16]CellQuantile, error) {
+	return s.r.Sums[m.Key].quantilesIn(currency), nil
 }
 
 func (s recordedSource) NeverReceived(_ context.Context, m experiment.Metric) (string, error) {

@@ -49,8 +49,8 @@ type metricSource interface {
 	Caps(ctx context.Context, m experiment.Metric, exposed int64) (Caps, error)
 	// Sums adds up a metric by treatment and currency.
 	Sums(ctx context.Context, m experiment.Metric, caps Caps) ([]SumsRow, error)
-	// Quantile returns m's quantile in a cell. currency is empty unless m measures money.
-	Quantile(ctx context.Context, m experiment.Metric, cell int16, currency string) (CellQuantile, error)
+	// Quantiles returns m's quantile in each cell that has values. currency is empty unless m measures money.
+	Quantiles(ctx context.Context, m experiment.Metric, currency string) (map[int16]CellQuantile, error)
 }
 
 // causeSource explains why a metric is empty.

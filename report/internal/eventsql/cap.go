@@ -74,7 +74,7 @@ func (s Scope) Caps(ctx context.Context, m experiment.Metric, exposed int64) (an
 		share.SetString(strconv.FormatFloat(fraction, 'f', -1, 64))
 		position := `total - ` + q.Arg(exposed-1-int64(rank), "bigint")
 		low, high = valueAtSQL(position), valueAtSQL(position+` + 1`)
-		ranked = rankedSQL(`SELECT currency, value FROM (` + unitsSQL(q, s, m) + `) unit WHERE value > 0`)
+		ranked = rankedSQL(`currency`, `SELECT currency, value FROM (` + unitsSQL(q, s, m) + `) unit WHERE value > 0`)
 	}
 	rows, err := collect[struct{ Currency, Low, High string }](ctx, q, "compute the metric's quantile cap", `
 SELECT coalesce(currency, '') AS currency, `+low+`::text AS low, `+high+`::text AS high FROM (`+ranked+`) ranked GROUP BY currency`)
@@ -97,7 +97,7 @@ func rankedRatiosSQL(q *Query, s Scope, m experiment.Metric) string {
 	units := q.shared(unitsSQL(q, s, m))
 	ratios := `SELECT currency, ` + cappedQuantitySQL(m) + ` AS value FROM ` + units + ` unit WHERE value > 0 AND ` + pairSQL(m) + ` > 0`
 	return `
-	SELECT * FROM (` + rankedSQL(ratios) + `) positive
+	SELECT * FROM (` + rankedSQL(`currency`, ratios) + `) positive
 	JOIN (SELECT currency AS counted_in, count(*) AS units FROM ` + units + ` unit WHERE other > 0 GROUP BY currency) counted
 		ON counted_in IS NULL OR counted_in = currency`
 }
@@ -114,15 +114,15 @@ func interpolate(lowText, highText string, share *big.Rat) (*big.Rat, error) {
 	return high.Sub(high, low).Mul(high, share).Add(high, low), nil
 }
 
-// rankedSQL selects the distinct values of each currency in a query. A value has the ranks after below and up to upto, counted
+// rankedSQL selects the distinct values in a query, for each value of the column group. A value has the ranks after below and up to upto, counted
 // from 1 to total. The databases' own percentile functions round differently, and DuckDB's cannot spill to disk.
-func rankedSQL(values string) string {
+func rankedSQL(group, values string) string {
 	return `
-	SELECT currency, value, sum(count(*)) OVER ascending - count(*) AS below, sum(count(*)) OVER ascending AS upto,
-		(sum(count(*)) OVER (PARTITION BY currency))::bigint AS total
+	SELECT ` + group + `, value, sum(count(*)) OVER ascending - count(*) AS below, sum(count(*)) OVER ascending AS upto,
+		(sum(count(*)) OVER (PARTITION BY ` + group + `))::bigint AS total
 	FROM (` + values + `) unranked
-	GROUP BY currency, value
-	WINDOW ascending AS (PARTITION BY currency ORDER BY value)`
+	GROUP BY ` + group + `, value
+	WINDOW ascending AS (PARTITION BY ` + group + ` ORDER BY value)`
 }
 
 // valueAtSQL aggregates the rows of rankedSQL to the value with a rank, or to 0 if no value has that rank.

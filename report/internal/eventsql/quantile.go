@@ -2,24 +2,25 @@ package eventsql
 
 import (
 	"context"
+	"fmt"
+	"maps"
 	"math"
+	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/report/internal/analysis"
 	"github.com/xpd-platform/xpd/report/internal/robust"
-	"github.com/xpd-platform/xpd/stats"
 )
 
-// valuesSQL selects the counted event values of one treatment. If s has strata, the argument treatment is a cell number, which
-// identifies one treatment within one stratum (see analysis.CellsPerStratum).
-func valuesSQL(q *Query, s Scope, m experiment.Metric, treatment int16) string {
+// valuesSQL selects the counted event values with their cells. A cell is one treatment within one stratum (see analysis.CellsPerStratum).
+func valuesSQL(q *Query, s Scope, m experiment.Metric) string {
 	c := s.filterFor(m)
-	inCell := `treatment % ` + strconv.Itoa(cellsPerSegment) + ` = ` + q.Arg(treatment, "smallint") + inSegmentSQL(q, s)
+	cell, inCell := `(treatment % `+strconv.Itoa(cellsPerSegment)+`)::smallint AS cell`, `treatment IS NOT NULL`+inSegmentSQL(q, s)
 	if m.Kind.Traits().Money {
 		return `
-	SELECT unit_key, NULL::text AS currency, value FROM ` + q.shared(orderTotalsSQL(q, s, m)) + ` counted
+	SELECT unit_key, ` + cell + `, value FROM ` + q.shared(orderTotalsSQL(q, s, m)) + ` counted
 	WHERE currency = ` + q.Arg(s.currency, "text") + ` AND ` + inCell
 	}
 	value := `value`
@@ -36,7 +37,7 @@ func valuesSQL(q *Query, s Scope, m experiment.Metric, treatment int16) string {
 		values = `SELECT unit_key, treatment, ` + value + ` AS value FROM (` + timedEventsSQL(q, s, c) + `) act WHERE timing = 'counts' AND NOT too_large AND ` + value + ` IS NOT NULL`
 	}
 	return `
-	SELECT unit_key, NULL::text AS currency, value FROM ` + q.shared(values) + ` counted
+	SELECT unit_key, ` + cell + `, value FROM ` + q.shared(values) + ` counted
 	WHERE ` + inCell
 }
 
@@ -51,56 +52,103 @@ func orderTotalsSQL(q *Query, s Scope, m experiment.Metric) string {
 		HAVING bool_or(stands)`
 }
 
-// Quantile implements analysis.Source. The quantile is that of percentile_cont.
-func (s Scope) Quantile(ctx context.Context, m experiment.Metric, treatment int16, currency string) (analysis.CellQuantile, error) {
+// Quantiles implements analysis.Source. The quantile is that of percentile_cont. Three statements cover all cells, because PostgreSQL
+// resolves all events again for each statement.
+func (s Scope) Quantiles(ctx context.Context, m experiment.Metric, currency string) (map[int16]analysis.CellQuantile, error) {
 	s = s.forKind(m.Kind.Traits(), m.Event)
 	s.currency = currency
+	quantiles := map[int16]analysis.CellQuantile{}
+	thresholds, err := s.interpolateQuantiles(ctx, m)
+	if err != nil || len(thresholds) == 0 {
+		return quantiles, err
+	}
+	counts, err := s.countAround(ctx, m, thresholds)
+	if err != nil {
+		return nil, err
+	}
+	distributions := map[int16]robust.Distribution{}
+	for _, c := range counts {
+		distributions[c.Cell] = robust.NewDistribution(m.Quantile, thresholds[c.Cell], c.EventCounts)
+	}
+	values, err := s.readRankedValues(ctx, m, distributions)
+	for cell, d := range distributions {
+		d.Values = values[cell]
+		quantiles[cell] = analysis.NewCellQuantile(d)
+	}
+	return quantiles, err
+}
+
+// interpolateQuantiles returns the value at m's quantile for each cell that has values.
+func (s Scope) interpolateQuantiles(ctx context.Context, m experiment.Metric) (map[int16]float64, error) {
 	q := s.query()
 	rank := `(` + q.Arg(m.Quantile, "float8") + ` * (total - 1)) + 1`
 	type neighbors struct {
+		Cell      int16
 		Low, High float64
 		Total     int64
 	}
-	found, err := collectOne[neighbors](ctx, q, "compute the quantile", `
-SELECT `+valueAtSQL(`floor`+rank)+` AS low, `+valueAtSQL(`ceil`+rank)+` AS high, coalesce(max(total), 0) AS total FROM (`+
-		rankedSQL(valuesSQL(q, s, m, treatment))+`) ranked`)
-	if err != nil || found.Total == 0 {
-		return analysis.CellQuantile{Points: stats.QuantilePoints{Q: m.Quantile}}, err
+	found, err := collect[neighbors](ctx, q, "compute the quantile", `
+SELECT cell, `+valueAtSQL(`floor`+rank)+` AS low, `+valueAtSQL(`ceil`+rank)+` AS high, max(total) AS total
+FROM (`+rankedSQL(`cell`, valuesSQL(q, s, m))+`) ranked GROUP BY cell`)
+	quantiles := map[int16]float64{}
+	for _, n := range found {
+		_, share := math.Modf(m.Quantile * float64(n.Total-1))
+		quantiles[n.Cell] = n.Low + share*(n.High-n.Low)
 	}
-	_, share := math.Modf(m.Quantile * float64(found.Total-1))
-	at := found.Low + share*(found.High-found.Low)
-	counts, err := s.countAround(ctx, m, treatment, at)
-	if err != nil {
-		return analysis.CellQuantile{}, err
-	}
-	d := robust.NewDistribution(m.Quantile, at, counts)
-	d.Values, err = s.readRankedValues(ctx, m, treatment, d.RankRanges())
-	return analysis.NewCellQuantile(d), err
+	return quantiles, err
 }
 
-// countAround counts each unit's values on both sides of a threshold, and adds up the counts.
-func (s Scope) countAround(ctx context.Context, m experiment.Metric, treatment int16, threshold float64) (robust.EventCounts, error) {
+type cellCounts struct {
+	robust.EventCounts
+
+	Cell int16
+}
+
+// countAround counts each unit's values on both sides of its cell's threshold, and adds up the counts of each cell.
+func (s Scope) countAround(ctx context.Context, m experiment.Metric, thresholds map[int16]float64) ([]cellCounts, error) {
 	q := s.query()
-	at := q.Arg(threshold, "float8")
-	return collectOne[robust.EventCounts](ctx, q, "compute the effective sample size of the quantile", `
-SELECT count(*) AS units, sum(events) AS events, sum(events * events) AS events_squared,
+	at := caseByCellSQL(thresholds, func(threshold float64) string { return q.Arg(threshold, "float8") })
+	return collect[cellCounts](ctx, q, "compute the effective sample size of the quantile", `
+SELECT cell, count(*) AS units, sum(events) AS events, sum(events * events) AS events_squared,
 	sum(below) AS below, sum(below * below) AS below_squared, sum(below * events) AS below_products,
 	sum(above) AS above, sum(above * above) AS above_squared, sum(above * events) AS above_products
 FROM (
-	SELECT count(*) AS events, count(*) FILTER (WHERE value < `+at+`) AS below, count(*) FILTER (WHERE value > `+at+`) AS above
-	FROM (`+valuesSQL(q, s, m, treatment)+`) v GROUP BY unit_key
-) unit`)
+	SELECT cell, count(*) AS events, count(*) FILTER (WHERE value < threshold) AS below, count(*) FILTER (WHERE value > threshold) AS above
+	FROM (SELECT *, `+at+` AS threshold FROM (`+valuesSQL(q, s, m)+`) v) v GROUP BY cell, unit_key
+) unit GROUP BY cell`)
 }
 
-// readRankedValues reads the distinct values that any of the ranges selects, in ascending order.
-func (s Scope) readRankedValues(ctx context.Context, m experiment.Metric, treatment int16, ranges []robust.RankRange) ([]robust.RankedValue, error) {
+// readRankedValues reads the distinct values that the distribution of each cell needs, in ascending order.
+func (s Scope) readRankedValues(ctx context.Context, m experiment.Metric, distributions map[int16]robust.Distribution) (map[int16][]robust.RankedValue, error) {
 	q := s.query()
-	conditions := make([]string, len(ranges))
-	for i, r := range ranges {
-		conditions[i] = `upto >= ` + q.Arg(r.From, "bigint") + ` AND below < ` + q.Arg(r.To, "bigint") + ` AND upto - upto % ` + q.Arg(r.Step, "bigint") + ` > below`
+	isNeeded := caseByCellSQL(distributions, func(d robust.Distribution) string {
+		var conditions []string
+		for _, r := range d.RankRanges() {
+			conditions = append(conditions, `upto >= `+q.Arg(r.From, "bigint")+` AND below < `+q.Arg(r.To, "bigint")+` AND upto - upto % `+q.Arg(r.Step, "bigint")+` > below`)
+		}
+		return strings.Join(conditions, "\n\t\tOR ")
+	})
+	type cellValue struct {
+		robust.RankedValue
+
+		Cell int16
 	}
-	return collect[robust.RankedValue](ctx, q, "read the values around the quantile", `
-SELECT * FROM (SELECT value, below::bigint AS below, upto::bigint AS upto FROM (`+rankedSQL(valuesSQL(q, s, m, treatment))+`) ranked) ranked
-WHERE `+strings.Join(conditions, "\n\tOR ")+`
-ORDER BY value`)
+	found, err := collect[cellValue](ctx, q, "read the values around the quantile", `
+SELECT * FROM (SELECT cell, value, below::bigint AS below, upto::bigint AS upto FROM (`+rankedSQL(`cell`, valuesSQL(q, s, m))+`) ranked) ranked
+WHERE `+isNeeded+`
+ORDER BY cell, value`)
+	values := map[int16][]robust.RankedValue{}
+	for _, v := range found {
+		values[v.Cell] = append(values[v.Cell], v.RankedValue)
+	}
+	return values, err
+}
+
+// caseByCellSQL returns an expression that chooses by the column cell. byCell must not be empty.
+func caseByCellSQL[V any](byCell map[int16]V, toSQL func(V) string) string {
+	cases := []string{`CASE cell`}
+	for _, cell := range slices.Sorted(maps.Keys(byCell)) {
+		cases = append(cases, fmt.Sprintf(`WHEN %d THEN %s`, cell, toSQL(byCell[cell])))
+	}
+	return strings.Join(cases, "\n\t") + ` END`
 }

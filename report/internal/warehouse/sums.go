@@ -273,13 +273,13 @@ func (s source) Sums(ctx context.Context, m experiment.Metric, caps analysis.Cap
 	return pg.Sums(ctx, m, caps)
 }
 
-// Quantile implements analysis.Source.
-func (s source) Quantile(ctx context.Context, m experiment.Metric, cell int16, currency string) (analysis.CellQuantile, error) {
+// Quantiles implements analysis.Source.
+func (s source) Quantiles(ctx context.Context, m experiment.Metric, currency string) (map[int16]analysis.CellQuantile, error) {
 	pg, err := s.postgresScope(ctx, m.Key)
 	if err != nil {
-		return analysis.CellQuantile{}, err
+		return nil, err
 	}
-	return pg.Quantile(ctx, m, cell, currency)
+	return pg.Quantiles(ctx, m, currency)
 }
 
 // fallback returns the PostgreSQL scope if err is errInexact, and otherwise returns err.

@@ -79,28 +79,29 @@ FROM (
 ) unit
 GROUP BY period, treatment, currency, is_capped;
 
--- $4 = 5m0s, $5 = 999.999ms, $6 = -1m0s
-SELECT coalesce(min(value) FILTER (WHERE floor($2::float8 * (total - 1)) + 1 BETWEEN below + 1 AND upto), 0) AS low, coalesce(min(value) FILTER (WHERE ceil($2::float8 * (total - 1)) + 1 BETWEEN below + 1 AND upto), 0) AS high, coalesce(max(total), 0) AS total FROM (
-  SELECT currency, value, sum(count(*)) OVER ascending - count(*) AS below, sum(count(*)) OVER ascending AS upto,
-    (sum(count(*)) OVER (PARTITION BY currency))::bigint AS total
+-- $3 = 5m0s, $4 = 999.999ms, $5 = -1m0s
+SELECT cell, coalesce(min(value) FILTER (WHERE floor($2::float8 * (total - 1)) + 1 BETWEEN below + 1 AND upto), 0) AS low, coalesce(min(value) FILTER (WHERE ceil($2::float8 * (total - 1)) + 1 BETWEEN below + 1 AND upto), 0) AS high, max(total) AS total
+FROM (
+  SELECT cell, value, sum(count(*)) OVER ascending - count(*) AS below, sum(count(*)) OVER ascending AS upto,
+    (sum(count(*)) OVER (PARTITION BY cell))::bigint AS total
   FROM (
-    SELECT unit_key, NULL::text AS currency, value FROM (
+    SELECT unit_key, (treatment % 32768)::smallint AS cell, value FROM (
       SELECT unit_key, treatment, currency::text AS currency, sum(items_total::numeric - coalesce(discounts, 0))::float8 AS value
       FROM (
         SELECT *, CASE WHEN is_late OR false THEN 'after' WHEN out_of_range THEN 'out of range'
-          WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < exposed + $6::interval THEN 'before'
+          WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < exposed + $5::interval THEN 'before'
           WHEN overruled OR NOT (stands OR comes_off) THEN 'corrected' ELSE 'counts' END AS fate,
           stands AND is_void AS cancelled
         FROM (
           SELECT *, items_total < 0 AND NOT overruled AND bool_or(stands AND items_total = 0) OVER whole IS NOT TRUE AS comes_off,
             bool_or(stands AND (items_total = 0 AND (purchases > 1 OR (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OR refunds + items_total <= greatest(0, refunded_discounts + coalesce(discounts, 0)) AND refunds < 0)) OVER whole IS TRUE AS is_void
           FROM (
-            SELECT *, CASE WHEN first_at <= earliest + $4::interval THEN first_at
+            SELECT *, CASE WHEN first_at <= earliest + $3::interval THEN first_at
               ELSE coalesce(earliest, CASE WHEN order_id IS NULL THEN occurred_at END) END AS placed_at,
               items_total >= 0 AND 1 = row_number() OVER (
                 PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late
               ORDER BY overruled, items_total >= 0 DESC, items_total = 0 AND (occurred_at = latest OR sequence_at = last_sent) DESC,
-                occurred_at >= latest - $4::interval DESC, sequence_at DESC, occurred_at DESC, id) AS stands
+                occurred_at >= latest - $3::interval DESC, sequence_at DESC, occurred_at DESC, id) AS stands
             FROM (
               SELECT *, count(*) FILTER (WHERE came_first OR NOT overruled) OVER whole AS purchases,
                 sum(items_total) FILTER (WHERE items_total < 0 AND NOT overruled) OVER same_currency AS refunds,
@@ -114,7 +115,7 @@ SELECT coalesce(min(value) FILTER (WHERE floor($2::float8 * (total - 1)) + 1 BET
                 FROM (
                   SELECT *, (sender > min(coalesce(sender, 1)) FILTER (WHERE items_total >= 0) OVER whole) IS TRUE AS distrusted,
                     (items_total >= 0 AND sequence_at < max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole
-                      OR items_total > 0 AND occurred_at + $5::interval < max(greatest(valid_from, sequence_at)) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole AND is_unstamped AND valid_from IS NULL AND (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0')) IS TRUE AS superseded,
+                      OR items_total > 0 AND occurred_at + $4::interval < max(greatest(valid_from, sequence_at)) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole AND is_unstamped AND valid_from IS NULL AND (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0')) IS TRUE AS superseded,
                     sequence_at = min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole AS sent_first,
                     sequence_at = coalesce(max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole,
                       min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole) AS came_first
@@ -139,97 +140,36 @@ SELECT coalesce(min(value) FILTER (WHERE floor($2::float8 * (total - 1)) + 1 BET
       WHERE fate = 'counts' AND NOT is_void
       GROUP BY treatment, currency, unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END
         HAVING bool_or(stands)) counted
-    WHERE currency = $7::text AND treatment % 32768 = $3::smallint) unranked
-  GROUP BY currency, value
-  WINDOW ascending AS (PARTITION BY currency ORDER BY value)) ranked;
+    WHERE currency = $6::text AND treatment IS NOT NULL) unranked
+  GROUP BY cell, value
+  WINDOW ascending AS (PARTITION BY cell ORDER BY value)) ranked GROUP BY cell;
 
 -- $4 = 5m0s, $5 = 999.999ms, $6 = -1m0s
-SELECT count(*) AS units, sum(events) AS events, sum(events * events) AS events_squared,
+SELECT cell, count(*) AS units, sum(events) AS events, sum(events * events) AS events_squared,
   sum(below) AS below, sum(below * below) AS below_squared, sum(below * events) AS below_products,
   sum(above) AS above, sum(above * above) AS above_squared, sum(above * events) AS above_products
 FROM (
-  SELECT count(*) AS events, count(*) FILTER (WHERE value < $2::float8) AS below, count(*) FILTER (WHERE value > $2::float8) AS above
-  FROM (
-    SELECT unit_key, NULL::text AS currency, value FROM (
-      SELECT unit_key, treatment, currency::text AS currency, sum(items_total::numeric - coalesce(discounts, 0))::float8 AS value
-      FROM (
-        SELECT *, CASE WHEN is_late OR false THEN 'after' WHEN out_of_range THEN 'out of range'
-          WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < exposed + $6::interval THEN 'before'
-          WHEN overruled OR NOT (stands OR comes_off) THEN 'corrected' ELSE 'counts' END AS fate,
-          stands AND is_void AS cancelled
-        FROM (
-          SELECT *, items_total < 0 AND NOT overruled AND bool_or(stands AND items_total = 0) OVER whole IS NOT TRUE AS comes_off,
-            bool_or(stands AND (items_total = 0 AND (purchases > 1 OR (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OR refunds + items_total <= greatest(0, refunded_discounts + coalesce(discounts, 0)) AND refunds < 0)) OVER whole IS TRUE AS is_void
-          FROM (
-            SELECT *, CASE WHEN first_at <= earliest + $4::interval THEN first_at
-              ELSE coalesce(earliest, CASE WHEN order_id IS NULL THEN occurred_at END) END AS placed_at,
-              items_total >= 0 AND 1 = row_number() OVER (
-                PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late
-              ORDER BY overruled, items_total >= 0 DESC, items_total = 0 AND (occurred_at = latest OR sequence_at = last_sent) DESC,
-                occurred_at >= latest - $4::interval DESC, sequence_at DESC, occurred_at DESC, id) AS stands
-            FROM (
-              SELECT *, count(*) FILTER (WHERE came_first OR NOT overruled) OVER whole AS purchases,
-                sum(items_total) FILTER (WHERE items_total < 0 AND NOT overruled) OVER same_currency AS refunds,
-                sum(coalesce(discounts, 0)) FILTER (WHERE items_total < 0 AND NOT overruled) OVER same_currency AS refunded_discounts,
-                min(occurred_at) FILTER (WHERE items_total >= 0 AND came_first) OVER whole AS first_at,
-                min(occurred_at) FILTER (WHERE items_total >= 0 AND (came_first OR NOT overruled)) OVER whole AS earliest,
-                max(occurred_at) FILTER (WHERE items_total >= 0 AND NOT overruled) OVER whole AS latest,
-                max(sequence_at) FILTER (WHERE items_total >= 0 AND NOT overruled) OVER whole AS last_sent
-              FROM (
-                SELECT *, distrusted OR superseded AS overruled
-                FROM (
-                  SELECT *, (sender > min(coalesce(sender, 1)) FILTER (WHERE items_total >= 0) OVER whole) IS TRUE AS distrusted,
-                    (items_total >= 0 AND sequence_at < max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole
-                      OR items_total > 0 AND occurred_at + $5::interval < max(greatest(valid_from, sequence_at)) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole AND is_unstamped AND valid_from IS NULL AND (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0')) IS TRUE AS superseded,
-                    sequence_at = min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole AS sent_first,
-                    sequence_at = coalesce(max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole,
-                      min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole) AS came_first
-                  FROM (SELECT *, late AS is_late FROM (SELECT *, (greatest(items_total, discounts, 0) > 100000000000000 OR least(items_total, discounts, 0) < -100000000000000) AS out_of_range FROM (
-                        SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.id, coalesce(e.created_at, e.received_at) AS sequence_at, e.created_at IS NULL AS is_unstamped, e.valid_from,
-                          e.items_total, e.discounts, e.currency, e.order_id, e.sender, e.value, e.value::text::numeric AS digits, 0 AS scale
-                        FROM event e JOIN (
-                          SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
-                            greatest(a.exposed_at, a.assigned_at) AS exposed
-                          FROM (SELECT *, unit_key AS id FROM (
-                              SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
-                              FROM assignment a
-                              LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
-                              WHERE a.run_id = $1) s) a
-                          WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
-                        WHERE e.type = 'purchase') e) dated) sent
-                  WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)
-                ) marked) seen
-              WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late), same_currency AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late, currency)
-            ) timed) ranked
-          WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)) purchase) act
-      WHERE fate = 'counts' AND NOT is_void
-      GROUP BY treatment, currency, unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END
-        HAVING bool_or(stands)) counted
-    WHERE currency = $7::text AND treatment % 32768 = $3::smallint) v GROUP BY unit_key
-) unit;
-
--- $21 = 5m0s, $22 = 999.999ms, $23 = -1m0s
-SELECT * FROM (SELECT value, below::bigint AS below, upto::bigint AS upto FROM (
-    SELECT currency, value, sum(count(*)) OVER ascending - count(*) AS below, sum(count(*)) OVER ascending AS upto,
-      (sum(count(*)) OVER (PARTITION BY currency))::bigint AS total
-    FROM (
-      SELECT unit_key, NULL::text AS currency, value FROM (
+  SELECT cell, count(*) AS events, count(*) FILTER (WHERE value < threshold) AS below, count(*) FILTER (WHERE value > threshold) AS above
+  FROM (SELECT *, CASE cell
+      WHEN 0 THEN $2::float8
+      WHEN 1 THEN $3::float8 END AS threshold FROM (
+      SELECT unit_key, (treatment % 32768)::smallint AS cell, value FROM (
         SELECT unit_key, treatment, currency::text AS currency, sum(items_total::numeric - coalesce(discounts, 0))::float8 AS value
         FROM (
           SELECT *, CASE WHEN is_late OR false THEN 'after' WHEN out_of_range THEN 'out of range'
-            WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < exposed + $23::interval THEN 'before'
+            WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < exposed + $6::interval THEN 'before'
             WHEN overruled OR NOT (stands OR comes_off) THEN 'corrected' ELSE 'counts' END AS fate,
             stands AND is_void AS cancelled
           FROM (
             SELECT *, items_total < 0 AND NOT overruled AND bool_or(stands AND items_total = 0) OVER whole IS NOT TRUE AS comes_off,
               bool_or(stands AND (items_total = 0 AND (purchases > 1 OR (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OR refunds + items_total <= greatest(0, refunded_discounts + coalesce(discounts, 0)) AND refunds < 0)) OVER whole IS TRUE AS is_void
             FROM (
-              SELECT *, CASE WHEN first_at <= earliest + $21::interval THEN first_at
+              SELECT *, CASE WHEN first_at <= earliest + $4::interval THEN first_at
                 ELSE coalesce(earliest, CASE WHEN order_id IS NULL THEN occurred_at END) END AS placed_at,
                 items_total >= 0 AND 1 = row_number() OVER (
                   PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late
                 ORDER BY overruled, items_total >= 0 DESC, items_total = 0 AND (occurred_at = latest OR sequence_at = last_sent) DESC,
-                  occurred_at >= latest - $21::interval DESC, sequence_at DESC, occurred_at DESC, id) AS stands
+                  occurred_at >= latest - $4::interval DESC, sequence_at DESC, occurred_at DESC, id) AS stands
               FROM (
                 SELECT *, count(*) FILTER (WHERE came_first OR NOT overruled) OVER whole AS purchases,
                   sum(items_total) FILTER (WHERE items_total < 0 AND NOT overruled) OVER same_currency AS refunds,
@@ -243,7 +183,7 @@ SELECT * FROM (SELECT value, below::bigint AS below, upto::bigint AS upto FROM (
                   FROM (
                     SELECT *, (sender > min(coalesce(sender, 1)) FILTER (WHERE items_total >= 0) OVER whole) IS TRUE AS distrusted,
                       (items_total >= 0 AND sequence_at < max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole
-                        OR items_total > 0 AND occurred_at + $22::interval < max(greatest(valid_from, sequence_at)) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole AND is_unstamped AND valid_from IS NULL AND (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0')) IS TRUE AS superseded,
+                        OR items_total > 0 AND occurred_at + $5::interval < max(greatest(valid_from, sequence_at)) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole AND is_unstamped AND valid_from IS NULL AND (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0')) IS TRUE AS superseded,
                       sequence_at = min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole AS sent_first,
                       sequence_at = coalesce(max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole,
                         min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole) AS came_first
@@ -268,13 +208,83 @@ SELECT * FROM (SELECT value, below::bigint AS below, upto::bigint AS upto FROM (
         WHERE fate = 'counts' AND NOT is_void
         GROUP BY treatment, currency, unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END
           HAVING bool_or(stands)) counted
-      WHERE currency = $24::text AND treatment % 32768 = $20::smallint) unranked
-    GROUP BY currency, value
-    WINDOW ascending AS (PARTITION BY currency ORDER BY value)) ranked) ranked
-WHERE upto >= $2::bigint AND below < $3::bigint AND upto - upto % $4::bigint > below
+      WHERE currency = $7::text AND treatment IS NOT NULL) v) v GROUP BY cell, unit_key
+) unit GROUP BY cell;
+
+-- $38 = 5m0s, $39 = 999.999ms, $40 = -1m0s
+SELECT * FROM (SELECT cell, value, below::bigint AS below, upto::bigint AS upto FROM (
+    SELECT cell, value, sum(count(*)) OVER ascending - count(*) AS below, sum(count(*)) OVER ascending AS upto,
+      (sum(count(*)) OVER (PARTITION BY cell))::bigint AS total
+    FROM (
+      SELECT unit_key, (treatment % 32768)::smallint AS cell, value FROM (
+        SELECT unit_key, treatment, currency::text AS currency, sum(items_total::numeric - coalesce(discounts, 0))::float8 AS value
+        FROM (
+          SELECT *, CASE WHEN is_late OR false THEN 'after' WHEN out_of_range THEN 'out of range'
+            WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < exposed + $40::interval THEN 'before'
+            WHEN overruled OR NOT (stands OR comes_off) THEN 'corrected' ELSE 'counts' END AS fate,
+            stands AND is_void AS cancelled
+          FROM (
+            SELECT *, items_total < 0 AND NOT overruled AND bool_or(stands AND items_total = 0) OVER whole IS NOT TRUE AS comes_off,
+              bool_or(stands AND (items_total = 0 AND (purchases > 1 OR (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OR refunds + items_total <= greatest(0, refunded_discounts + coalesce(discounts, 0)) AND refunds < 0)) OVER whole IS TRUE AS is_void
+            FROM (
+              SELECT *, CASE WHEN first_at <= earliest + $38::interval THEN first_at
+                ELSE coalesce(earliest, CASE WHEN order_id IS NULL THEN occurred_at END) END AS placed_at,
+                items_total >= 0 AND 1 = row_number() OVER (
+                  PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late
+                ORDER BY overruled, items_total >= 0 DESC, items_total = 0 AND (occurred_at = latest OR sequence_at = last_sent) DESC,
+                  occurred_at >= latest - $38::interval DESC, sequence_at DESC, occurred_at DESC, id) AS stands
+              FROM (
+                SELECT *, count(*) FILTER (WHERE came_first OR NOT overruled) OVER whole AS purchases,
+                  sum(items_total) FILTER (WHERE items_total < 0 AND NOT overruled) OVER same_currency AS refunds,
+                  sum(coalesce(discounts, 0)) FILTER (WHERE items_total < 0 AND NOT overruled) OVER same_currency AS refunded_discounts,
+                  min(occurred_at) FILTER (WHERE items_total >= 0 AND came_first) OVER whole AS first_at,
+                  min(occurred_at) FILTER (WHERE items_total >= 0 AND (came_first OR NOT overruled)) OVER whole AS earliest,
+                  max(occurred_at) FILTER (WHERE items_total >= 0 AND NOT overruled) OVER whole AS latest,
+                  max(sequence_at) FILTER (WHERE items_total >= 0 AND NOT overruled) OVER whole AS last_sent
+                FROM (
+                  SELECT *, distrusted OR superseded AS overruled
+                  FROM (
+                    SELECT *, (sender > min(coalesce(sender, 1)) FILTER (WHERE items_total >= 0) OVER whole) IS TRUE AS distrusted,
+                      (items_total >= 0 AND sequence_at < max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole
+                        OR items_total > 0 AND occurred_at + $39::interval < max(greatest(valid_from, sequence_at)) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole AND is_unstamped AND valid_from IS NULL AND (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0')) IS TRUE AS superseded,
+                      sequence_at = min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole AS sent_first,
+                      sequence_at = coalesce(max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole,
+                        min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole) AS came_first
+                    FROM (SELECT *, late AS is_late FROM (SELECT *, (greatest(items_total, discounts, 0) > 100000000000000 OR least(items_total, discounts, 0) < -100000000000000) AS out_of_range FROM (
+                          SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.id, coalesce(e.created_at, e.received_at) AS sequence_at, e.created_at IS NULL AS is_unstamped, e.valid_from,
+                            e.items_total, e.discounts, e.currency, e.order_id, e.sender, e.value, e.value::text::numeric AS digits, 0 AS scale
+                          FROM event e JOIN (
+                            SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
+                              greatest(a.exposed_at, a.assigned_at) AS exposed
+                            FROM (SELECT *, unit_key AS id FROM (
+                                SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
+                                FROM assignment a
+                                LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
+                                WHERE a.run_id = $1) s) a
+                            WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
+                          WHERE e.type = 'purchase') e) dated) sent
+                    WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)
+                  ) marked) seen
+                WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late), same_currency AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late, currency)
+              ) timed) ranked
+            WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)) purchase) act
+        WHERE fate = 'counts' AND NOT is_void
+        GROUP BY treatment, currency, unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END
+          HAVING bool_or(stands)) counted
+      WHERE currency = $41::text AND treatment IS NOT NULL) unranked
+    GROUP BY cell, value
+    WINDOW ascending AS (PARTITION BY cell ORDER BY value)) ranked) ranked
+WHERE CASE cell
+  WHEN 0 THEN upto >= $2::bigint AND below < $3::bigint AND upto - upto % $4::bigint > below
   OR upto >= $5::bigint AND below < $6::bigint AND upto - upto % $7::bigint > below
   OR upto >= $8::bigint AND below < $9::bigint AND upto - upto % $10::bigint > below
   OR upto >= $11::bigint AND below < $12::bigint AND upto - upto % $13::bigint > below
   OR upto >= $14::bigint AND below < $15::bigint AND upto - upto % $16::bigint > below
   OR upto >= $17::bigint AND below < $18::bigint AND upto - upto % $19::bigint > below
-ORDER BY value;
+  WHEN 1 THEN upto >= $20::bigint AND below < $21::bigint AND upto - upto % $22::bigint > below
+  OR upto >= $23::bigint AND below < $24::bigint AND upto - upto % $25::bigint > below
+  OR upto >= $26::bigint AND below < $27::bigint AND upto - upto % $28::bigint > below
+  OR upto >= $29::bigint AND below < $30::bigint AND upto - upto % $31::bigint > below
+  OR upto >= $32::bigint AND below < $33::bigint AND upto - upto % $34::bigint > below
+  OR upto >= $35::bigint AND below < $36::bigint AND upto - upto % $37::bigint > below END
+ORDER BY cell, value;

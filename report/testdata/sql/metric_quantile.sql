@@ -47,13 +47,14 @@ FROM (
 ) unit
 GROUP BY period, treatment, currency, is_capped;
 
--- $4 = rounds, $5 = -336h0m0s, $6 = -1m0s
-SELECT coalesce(min(value) FILTER (WHERE floor($2::float8 * (total - 1)) + 1 BETWEEN below + 1 AND upto), 0) AS low, coalesce(min(value) FILTER (WHERE ceil($2::float8 * (total - 1)) + 1 BETWEEN below + 1 AND upto), 0) AS high, coalesce(max(total), 0) AS total FROM (
-  SELECT currency, value, sum(count(*)) OVER ascending - count(*) AS below, sum(count(*)) OVER ascending AS upto,
-    (sum(count(*)) OVER (PARTITION BY currency))::bigint AS total
+-- $3 = rounds, $4 = -336h0m0s, $5 = -1m0s
+SELECT cell, coalesce(min(value) FILTER (WHERE floor($2::float8 * (total - 1)) + 1 BETWEEN below + 1 AND upto), 0) AS low, coalesce(min(value) FILTER (WHERE ceil($2::float8 * (total - 1)) + 1 BETWEEN below + 1 AND upto), 0) AS high, max(total) AS total
+FROM (
+  SELECT cell, value, sum(count(*)) OVER ascending - count(*) AS below, sum(count(*)) OVER ascending AS upto,
+    (sum(count(*)) OVER (PARTITION BY cell))::bigint AS total
   FROM (
-    SELECT unit_key, NULL::text AS currency, value FROM (SELECT unit_key, treatment, value AS value FROM (
-        SELECT *, CASE WHEN late THEN 'after' WHEN occurred_at < exposed + $6::interval THEN 'before' ELSE 'counts' END AS timing,
+    SELECT unit_key, (treatment % 32768)::smallint AS cell, value FROM (SELECT unit_key, treatment, value AS value FROM (
+        SELECT *, CASE WHEN late THEN 'after' WHEN occurred_at < exposed + $5::interval THEN 'before' ELSE 'counts' END AS timing,
           (abs(coalesce(value, 0)) > 1e+19) AS too_large, 0 AS period
         FROM (
           SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.value, e.value::text::numeric AS digits, 0 AS scale
@@ -66,43 +67,22 @@ SELECT coalesce(min(value) FILTER (WHERE floor($2::float8 * (total - 1)) + 1 BET
                 LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
                 WHERE a.run_id = $1) s) a
             WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
-          WHERE e.type = $4::text AND e.occurred_at >= a.exposed + $5::interval) seen) act WHERE timing = 'counts' AND NOT too_large AND value IS NOT NULL) counted
-    WHERE treatment % 32768 = $3::smallint) unranked
-  GROUP BY currency, value
-  WINDOW ascending AS (PARTITION BY currency ORDER BY value)) ranked;
+          WHERE e.type = $3::text AND e.occurred_at >= a.exposed + $4::interval) seen) act WHERE timing = 'counts' AND NOT too_large AND value IS NOT NULL) counted
+    WHERE treatment IS NOT NULL) unranked
+  GROUP BY cell, value
+  WINDOW ascending AS (PARTITION BY cell ORDER BY value)) ranked GROUP BY cell;
 
 -- $4 = rounds, $5 = -336h0m0s, $6 = -1m0s
-SELECT count(*) AS units, sum(events) AS events, sum(events * events) AS events_squared,
+SELECT cell, count(*) AS units, sum(events) AS events, sum(events * events) AS events_squared,
   sum(below) AS below, sum(below * below) AS below_squared, sum(below * events) AS below_products,
   sum(above) AS above, sum(above * above) AS above_squared, sum(above * events) AS above_products
 FROM (
-  SELECT count(*) AS events, count(*) FILTER (WHERE value < $2::float8) AS below, count(*) FILTER (WHERE value > $2::float8) AS above
-  FROM (
-    SELECT unit_key, NULL::text AS currency, value FROM (SELECT unit_key, treatment, value AS value FROM (
-        SELECT *, CASE WHEN late THEN 'after' WHEN occurred_at < exposed + $6::interval THEN 'before' ELSE 'counts' END AS timing,
-          (abs(coalesce(value, 0)) > 1e+19) AS too_large, 0 AS period
-        FROM (
-          SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.value, e.value::text::numeric AS digits, 0 AS scale
-          FROM event e JOIN (
-            SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
-              greatest(a.exposed_at, a.assigned_at) AS exposed
-            FROM (SELECT *, unit_key AS id FROM (
-                SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
-                FROM assignment a
-                LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
-                WHERE a.run_id = $1) s) a
-            WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
-          WHERE e.type = $4::text AND e.occurred_at >= a.exposed + $5::interval) seen) act WHERE timing = 'counts' AND NOT too_large AND value IS NOT NULL) counted
-    WHERE treatment % 32768 = $3::smallint) v GROUP BY unit_key
-) unit;
-
--- $21 = rounds, $22 = -336h0m0s, $23 = -1m0s
-SELECT * FROM (SELECT value, below::bigint AS below, upto::bigint AS upto FROM (
-    SELECT currency, value, sum(count(*)) OVER ascending - count(*) AS below, sum(count(*)) OVER ascending AS upto,
-      (sum(count(*)) OVER (PARTITION BY currency))::bigint AS total
-    FROM (
-      SELECT unit_key, NULL::text AS currency, value FROM (SELECT unit_key, treatment, value AS value FROM (
-          SELECT *, CASE WHEN late THEN 'after' WHEN occurred_at < exposed + $23::interval THEN 'before' ELSE 'counts' END AS timing,
+  SELECT cell, count(*) AS events, count(*) FILTER (WHERE value < threshold) AS below, count(*) FILTER (WHERE value > threshold) AS above
+  FROM (SELECT *, CASE cell
+      WHEN 0 THEN $2::float8
+      WHEN 1 THEN $3::float8 END AS threshold FROM (
+      SELECT unit_key, (treatment % 32768)::smallint AS cell, value FROM (SELECT unit_key, treatment, value AS value FROM (
+          SELECT *, CASE WHEN late THEN 'after' WHEN occurred_at < exposed + $6::interval THEN 'before' ELSE 'counts' END AS timing,
             (abs(coalesce(value, 0)) > 1e+19) AS too_large, 0 AS period
           FROM (
             SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.value, e.value::text::numeric AS digits, 0 AS scale
@@ -115,14 +95,44 @@ SELECT * FROM (SELECT value, below::bigint AS below, upto::bigint AS upto FROM (
                   LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
                   WHERE a.run_id = $1) s) a
               WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
-            WHERE e.type = $21::text AND e.occurred_at >= a.exposed + $22::interval) seen) act WHERE timing = 'counts' AND NOT too_large AND value IS NOT NULL) counted
-      WHERE treatment % 32768 = $20::smallint) unranked
-    GROUP BY currency, value
-    WINDOW ascending AS (PARTITION BY currency ORDER BY value)) ranked) ranked
-WHERE upto >= $2::bigint AND below < $3::bigint AND upto - upto % $4::bigint > below
+            WHERE e.type = $4::text AND e.occurred_at >= a.exposed + $5::interval) seen) act WHERE timing = 'counts' AND NOT too_large AND value IS NOT NULL) counted
+      WHERE treatment IS NOT NULL) v) v GROUP BY cell, unit_key
+) unit GROUP BY cell;
+
+-- $38 = rounds, $39 = -336h0m0s, $40 = -1m0s
+SELECT * FROM (SELECT cell, value, below::bigint AS below, upto::bigint AS upto FROM (
+    SELECT cell, value, sum(count(*)) OVER ascending - count(*) AS below, sum(count(*)) OVER ascending AS upto,
+      (sum(count(*)) OVER (PARTITION BY cell))::bigint AS total
+    FROM (
+      SELECT unit_key, (treatment % 32768)::smallint AS cell, value FROM (SELECT unit_key, treatment, value AS value FROM (
+          SELECT *, CASE WHEN late THEN 'after' WHEN occurred_at < exposed + $40::interval THEN 'before' ELSE 'counts' END AS timing,
+            (abs(coalesce(value, 0)) > 1e+19) AS too_large, 0 AS period
+          FROM (
+            SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.value, e.value::text::numeric AS digits, 0 AS scale
+            FROM event e JOIN (
+              SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
+                greatest(a.exposed_at, a.assigned_at) AS exposed
+              FROM (SELECT *, unit_key AS id FROM (
+                  SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
+                  FROM assignment a
+                  LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
+                  WHERE a.run_id = $1) s) a
+              WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
+            WHERE e.type = $38::text AND e.occurred_at >= a.exposed + $39::interval) seen) act WHERE timing = 'counts' AND NOT too_large AND value IS NOT NULL) counted
+      WHERE treatment IS NOT NULL) unranked
+    GROUP BY cell, value
+    WINDOW ascending AS (PARTITION BY cell ORDER BY value)) ranked) ranked
+WHERE CASE cell
+  WHEN 0 THEN upto >= $2::bigint AND below < $3::bigint AND upto - upto % $4::bigint > below
   OR upto >= $5::bigint AND below < $6::bigint AND upto - upto % $7::bigint > below
   OR upto >= $8::bigint AND below < $9::bigint AND upto - upto % $10::bigint > below
   OR upto >= $11::bigint AND below < $12::bigint AND upto - upto % $13::bigint > below
   OR upto >= $14::bigint AND below < $15::bigint AND upto - upto % $16::bigint > below
   OR upto >= $17::bigint AND below < $18::bigint AND upto - upto % $19::bigint > below
-ORDER BY value;
+  WHEN 1 THEN upto >= $20::bigint AND below < $21::bigint AND upto - upto % $22::bigint > below
+  OR upto >= $23::bigint AND below < $24::bigint AND upto - upto % $25::bigint > below
+  OR upto >= $26::bigint AND below < $27::bigint AND upto - upto % $28::bigint > below
+  OR upto >= $29::bigint AND below < $30::bigint AND upto - upto % $31::bigint > below
+  OR upto >= $32::bigint AND below < $33::bigint AND upto - upto % $34::bigint > below
+  OR upto >= $35::bigint AND below < $36::bigint AND upto - upto % $37::bigint > below END
+ORDER BY cell, value;

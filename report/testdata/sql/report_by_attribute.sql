@@ -287,12 +287,91 @@ FROM (
 ) unit
 GROUP BY period, treatment, currency, is_capped;
 
--- $26 = 5m0s, $27 = 999.999ms, $28 = -1m0s
-SELECT coalesce(min(value) FILTER (WHERE floor($2::float8 * (total - 1)) + 1 BETWEEN below + 1 AND upto), 0) AS low, coalesce(min(value) FILTER (WHERE ceil($2::float8 * (total - 1)) + 1 BETWEEN below + 1 AND upto), 0) AS high, coalesce(max(total), 0) AS total FROM (
-  SELECT currency, value, sum(count(*)) OVER ascending - count(*) AS below, sum(count(*)) OVER ascending AS upto,
-    (sum(count(*)) OVER (PARTITION BY currency))::bigint AS total
+-- $25 = 5m0s, $26 = 999.999ms, $27 = -1m0s
+SELECT cell, coalesce(min(value) FILTER (WHERE floor($2::float8 * (total - 1)) + 1 BETWEEN below + 1 AND upto), 0) AS low, coalesce(min(value) FILTER (WHERE ceil($2::float8 * (total - 1)) + 1 BETWEEN below + 1 AND upto), 0) AS high, max(total) AS total
+FROM (
+  SELECT cell, value, sum(count(*)) OVER ascending - count(*) AS below, sum(count(*)) OVER ascending AS upto,
+    (sum(count(*)) OVER (PARTITION BY cell))::bigint AS total
   FROM (
-    SELECT unit_key, NULL::text AS currency, value FROM (SELECT unit_key, treatment, sum(value ORDER BY id) AS value FROM (
+    SELECT unit_key, (treatment % 32768)::smallint AS cell, value FROM (SELECT unit_key, treatment, sum(value ORDER BY id) AS value FROM (
+        SELECT *, CASE WHEN is_late OR false THEN 'after' WHEN out_of_range THEN 'out of range'
+          WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < exposed + $27::interval THEN 'before'
+          WHEN overruled OR NOT (stands OR comes_off) THEN 'corrected' ELSE 'counts' END AS fate,
+          stands AND is_void AS cancelled
+        FROM (
+          SELECT unit_key, treatment, exposed, unsigned, id, order_id, items_total, discounts, currency,
+            out_of_range, is_late, placed_at, overruled, stands, comes_off, is_void,
+            CASE WHEN stands THEN coalesce(first_value(CASE WHEN items_total >= 0 AND NOT distrusted AND value IS NOT NULL THEN value END) OVER (
+                PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late ORDER BY NOT (items_total >= 0 AND NOT distrusted AND value IS NOT NULL), overruled, stands IS NOT TRUE, sequence_at DESC, id), value)
+            WHEN order_id IS NULL OR first_value(CASE WHEN items_total >= 0 AND NOT distrusted AND value IS NOT NULL THEN value END) OVER (
+              PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late ORDER BY NOT (items_total >= 0 AND NOT distrusted AND value IS NOT NULL), overruled, stands IS NOT TRUE, sequence_at DESC, id) IS NOT NULL THEN value END AS value,
+            CASE WHEN stands THEN coalesce(first_value(CASE WHEN items_total >= 0 AND NOT distrusted AND value IS NOT NULL THEN digits END) OVER (
+                PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late ORDER BY NOT (items_total >= 0 AND NOT distrusted AND value IS NOT NULL), overruled, stands IS NOT TRUE, sequence_at DESC, id), digits)
+            WHEN order_id IS NULL OR first_value(CASE WHEN items_total >= 0 AND NOT distrusted AND value IS NOT NULL THEN value END) OVER (
+              PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late ORDER BY NOT (items_total >= 0 AND NOT distrusted AND value IS NOT NULL), overruled, stands IS NOT TRUE, sequence_at DESC, id) IS NOT NULL THEN digits END AS digits,
+            CASE WHEN stands THEN coalesce(first_value(CASE WHEN items_total >= 0 AND NOT distrusted AND value IS NOT NULL THEN scale END) OVER (
+                PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late ORDER BY NOT (items_total >= 0 AND NOT distrusted AND value IS NOT NULL), overruled, stands IS NOT TRUE, sequence_at DESC, id), scale)
+            WHEN order_id IS NULL OR first_value(CASE WHEN items_total >= 0 AND NOT distrusted AND value IS NOT NULL THEN value END) OVER (
+              PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late ORDER BY NOT (items_total >= 0 AND NOT distrusted AND value IS NOT NULL), overruled, stands IS NOT TRUE, sequence_at DESC, id) IS NOT NULL THEN scale END AS scale
+          FROM (
+            SELECT *, items_total < 0 AND NOT overruled AND bool_or(stands AND items_total = 0) OVER whole IS NOT TRUE AS comes_off,
+              bool_or(stands AND (items_total = 0 AND (purchases > 1 OR (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OR refunds + items_total <= greatest(0, refunded_discounts + coalesce(discounts, 0)) AND refunds < 0)) OVER whole IS TRUE AS is_void
+            FROM (
+              SELECT *, CASE WHEN first_at <= earliest + $25::interval THEN first_at
+                ELSE coalesce(earliest, CASE WHEN order_id IS NULL THEN occurred_at END) END AS placed_at,
+                items_total >= 0 AND 1 = row_number() OVER (
+                  PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late
+                ORDER BY overruled, items_total >= 0 DESC, items_total = 0 AND (occurred_at = latest OR sequence_at = last_sent) DESC,
+                  occurred_at >= latest - $25::interval DESC, sequence_at DESC, occurred_at DESC, id) AS stands
+              FROM (
+                SELECT *, count(*) FILTER (WHERE came_first OR NOT overruled) OVER whole AS purchases,
+                  sum(items_total) FILTER (WHERE items_total < 0 AND NOT overruled) OVER same_currency AS refunds,
+                  sum(coalesce(discounts, 0)) FILTER (WHERE items_total < 0 AND NOT overruled) OVER same_currency AS refunded_discounts,
+                  min(occurred_at) FILTER (WHERE items_total >= 0 AND came_first) OVER whole AS first_at,
+                  min(occurred_at) FILTER (WHERE items_total >= 0 AND (came_first OR NOT overruled)) OVER whole AS earliest,
+                  max(occurred_at) FILTER (WHERE items_total >= 0 AND NOT overruled) OVER whole AS latest,
+                  max(sequence_at) FILTER (WHERE items_total >= 0 AND NOT overruled) OVER whole AS last_sent
+                FROM (
+                  SELECT *, distrusted OR superseded AS overruled
+                  FROM (
+                    SELECT *, (sender > min(coalesce(sender, 1)) FILTER (WHERE items_total >= 0) OVER whole) IS TRUE AS distrusted,
+                      (items_total >= 0 AND sequence_at < max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole
+                        OR items_total > 0 AND occurred_at + $26::interval < max(greatest(valid_from, sequence_at)) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole AND is_unstamped AND valid_from IS NULL AND (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0')) IS TRUE AS superseded,
+                      sequence_at = min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole AS sent_first,
+                      sequence_at = coalesce(max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole,
+                        min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole) AS came_first
+                    FROM (SELECT *, late AS is_late FROM (SELECT *, (abs(coalesce(value, 0)) > 1e+19) AS out_of_range FROM (
+                          SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.id, coalesce(e.created_at, e.received_at) AS sequence_at, e.created_at IS NULL AS is_unstamped, e.valid_from,
+                            e.items_total, e.discounts, e.currency, e.order_id, e.sender, e.value, e.value::text::numeric AS digits, 0 AS scale
+                          FROM event e JOIN (
+                            SELECT a.id, a.unit_key, (a.treatment + 32768 * CASE WHEN g.value IS NULL THEN 0 WHEN g.value = $3::text THEN 1 WHEN g.value = $4::text THEN 2 WHEN g.value = $5::text THEN 3 WHEN g.value = $6::text THEN 4 WHEN g.value = $7::text THEN 5 WHEN g.value = $8::text THEN 6 WHEN g.value = $9::text THEN 7 WHEN g.value = $10::text THEN 8 WHEN g.value = $11::text THEN 9 WHEN g.value = $12::text THEN 10 WHEN g.value = $13::text THEN 11 WHEN g.value = $14::text THEN 12 WHEN g.value = $15::text THEN 13 WHEN g.value = $16::text THEN 14 WHEN g.value = $17::text THEN 15 WHEN g.value = $18::text THEN 16 WHEN g.value = $19::text THEN 17 WHEN g.value = $20::text THEN 18 WHEN g.value = $21::text THEN 19 WHEN g.value = $22::text THEN 20 ELSE 20 END)::integer AS treatment,
+                              greatest(a.exposed_at, a.assigned_at) AS exposed
+                            FROM (SELECT *, unit_key AS id FROM (
+                                SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
+                                FROM assignment a
+                                LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
+                                WHERE a.run_id = $1) s) a JOIN (SELECT * FROM unnest($23::uuid[], $24::text[]) loaded (unit_key, value)) g ON g.unit_key = a.unit_key
+                            WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
+                          WHERE e.type = 'purchase') e) dated) sent
+                    WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)
+                  ) marked) seen
+                WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late), same_currency AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late, currency)
+              ) timed) ranked
+            WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)) valued) purchase) act
+      WHERE fate = 'counts' AND NOT is_void AND value IS NOT NULL
+      GROUP BY treatment, unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END
+        HAVING bool_or(stands)) counted
+    WHERE treatment IS NOT NULL) unranked
+  GROUP BY cell, value
+  WINDOW ascending AS (PARTITION BY cell ORDER BY value)) ranked GROUP BY cell;
+
+-- $26 = 5m0s, $27 = 999.999ms, $28 = -1m0s
+SELECT cell, coalesce(min(value) FILTER (WHERE floor($2::float8 * (total - 1)) + 1 BETWEEN below + 1 AND upto), 0) AS low, coalesce(min(value) FILTER (WHERE ceil($2::float8 * (total - 1)) + 1 BETWEEN below + 1 AND upto), 0) AS high, max(total) AS total
+FROM (
+  SELECT cell, value, sum(count(*)) OVER ascending - count(*) AS below, sum(count(*)) OVER ascending AS upto,
+    (sum(count(*)) OVER (PARTITION BY cell))::bigint AS total
+  FROM (
+    SELECT unit_key, (treatment % 32768)::smallint AS cell, value FROM (SELECT unit_key, treatment, sum(value ORDER BY id) AS value FROM (
         SELECT *, CASE WHEN is_late OR false THEN 'after' WHEN out_of_range THEN 'out of range'
           WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < exposed + $28::interval THEN 'before'
           WHEN overruled OR NOT (stands OR comes_off) THEN 'corrected' ELSE 'counts' END AS fate,
@@ -360,86 +439,9 @@ SELECT coalesce(min(value) FILTER (WHERE floor($2::float8 * (total - 1)) + 1 BET
       WHERE fate = 'counts' AND NOT is_void AND value IS NOT NULL
       GROUP BY treatment, unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END
         HAVING bool_or(stands)) counted
-    WHERE treatment % 32768 = $3::smallint) unranked
-  GROUP BY currency, value
-  WINDOW ascending AS (PARTITION BY currency ORDER BY value)) ranked;
-
--- $27 = 5m0s, $28 = 999.999ms, $29 = -1m0s
-SELECT coalesce(min(value) FILTER (WHERE floor($2::float8 * (total - 1)) + 1 BETWEEN below + 1 AND upto), 0) AS low, coalesce(min(value) FILTER (WHERE ceil($2::float8 * (total - 1)) + 1 BETWEEN below + 1 AND upto), 0) AS high, coalesce(max(total), 0) AS total FROM (
-  SELECT currency, value, sum(count(*)) OVER ascending - count(*) AS below, sum(count(*)) OVER ascending AS upto,
-    (sum(count(*)) OVER (PARTITION BY currency))::bigint AS total
-  FROM (
-    SELECT unit_key, NULL::text AS currency, value FROM (SELECT unit_key, treatment, sum(value ORDER BY id) AS value FROM (
-        SELECT *, CASE WHEN is_late OR false THEN 'after' WHEN out_of_range THEN 'out of range'
-          WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < exposed + $29::interval THEN 'before'
-          WHEN overruled OR NOT (stands OR comes_off) THEN 'corrected' ELSE 'counts' END AS fate,
-          stands AND is_void AS cancelled
-        FROM (
-          SELECT unit_key, treatment, exposed, unsigned, id, order_id, items_total, discounts, currency,
-            out_of_range, is_late, placed_at, overruled, stands, comes_off, is_void,
-            CASE WHEN stands THEN coalesce(first_value(CASE WHEN items_total >= 0 AND NOT distrusted AND value IS NOT NULL THEN value END) OVER (
-                PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late ORDER BY NOT (items_total >= 0 AND NOT distrusted AND value IS NOT NULL), overruled, stands IS NOT TRUE, sequence_at DESC, id), value)
-            WHEN order_id IS NULL OR first_value(CASE WHEN items_total >= 0 AND NOT distrusted AND value IS NOT NULL THEN value END) OVER (
-              PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late ORDER BY NOT (items_total >= 0 AND NOT distrusted AND value IS NOT NULL), overruled, stands IS NOT TRUE, sequence_at DESC, id) IS NOT NULL THEN value END AS value,
-            CASE WHEN stands THEN coalesce(first_value(CASE WHEN items_total >= 0 AND NOT distrusted AND value IS NOT NULL THEN digits END) OVER (
-                PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late ORDER BY NOT (items_total >= 0 AND NOT distrusted AND value IS NOT NULL), overruled, stands IS NOT TRUE, sequence_at DESC, id), digits)
-            WHEN order_id IS NULL OR first_value(CASE WHEN items_total >= 0 AND NOT distrusted AND value IS NOT NULL THEN value END) OVER (
-              PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late ORDER BY NOT (items_total >= 0 AND NOT distrusted AND value IS NOT NULL), overruled, stands IS NOT TRUE, sequence_at DESC, id) IS NOT NULL THEN digits END AS digits,
-            CASE WHEN stands THEN coalesce(first_value(CASE WHEN items_total >= 0 AND NOT distrusted AND value IS NOT NULL THEN scale END) OVER (
-                PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late ORDER BY NOT (items_total >= 0 AND NOT distrusted AND value IS NOT NULL), overruled, stands IS NOT TRUE, sequence_at DESC, id), scale)
-            WHEN order_id IS NULL OR first_value(CASE WHEN items_total >= 0 AND NOT distrusted AND value IS NOT NULL THEN value END) OVER (
-              PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late ORDER BY NOT (items_total >= 0 AND NOT distrusted AND value IS NOT NULL), overruled, stands IS NOT TRUE, sequence_at DESC, id) IS NOT NULL THEN scale END AS scale
-          FROM (
-            SELECT *, items_total < 0 AND NOT overruled AND bool_or(stands AND items_total = 0) OVER whole IS NOT TRUE AS comes_off,
-              bool_or(stands AND (items_total = 0 AND (purchases > 1 OR (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OR refunds + items_total <= greatest(0, refunded_discounts + coalesce(discounts, 0)) AND refunds < 0)) OVER whole IS TRUE AS is_void
-            FROM (
-              SELECT *, CASE WHEN first_at <= earliest + $27::interval THEN first_at
-                ELSE coalesce(earliest, CASE WHEN order_id IS NULL THEN occurred_at END) END AS placed_at,
-                items_total >= 0 AND 1 = row_number() OVER (
-                  PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late
-                ORDER BY overruled, items_total >= 0 DESC, items_total = 0 AND (occurred_at = latest OR sequence_at = last_sent) DESC,
-                  occurred_at >= latest - $27::interval DESC, sequence_at DESC, occurred_at DESC, id) AS stands
-              FROM (
-                SELECT *, count(*) FILTER (WHERE came_first OR NOT overruled) OVER whole AS purchases,
-                  sum(items_total) FILTER (WHERE items_total < 0 AND NOT overruled) OVER same_currency AS refunds,
-                  sum(coalesce(discounts, 0)) FILTER (WHERE items_total < 0 AND NOT overruled) OVER same_currency AS refunded_discounts,
-                  min(occurred_at) FILTER (WHERE items_total >= 0 AND came_first) OVER whole AS first_at,
-                  min(occurred_at) FILTER (WHERE items_total >= 0 AND (came_first OR NOT overruled)) OVER whole AS earliest,
-                  max(occurred_at) FILTER (WHERE items_total >= 0 AND NOT overruled) OVER whole AS latest,
-                  max(sequence_at) FILTER (WHERE items_total >= 0 AND NOT overruled) OVER whole AS last_sent
-                FROM (
-                  SELECT *, distrusted OR superseded AS overruled
-                  FROM (
-                    SELECT *, (sender > min(coalesce(sender, 1)) FILTER (WHERE items_total >= 0) OVER whole) IS TRUE AS distrusted,
-                      (items_total >= 0 AND sequence_at < max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole
-                        OR items_total > 0 AND occurred_at + $28::interval < max(greatest(valid_from, sequence_at)) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole AND is_unstamped AND valid_from IS NULL AND (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0')) IS TRUE AS superseded,
-                      sequence_at = min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole AS sent_first,
-                      sequence_at = coalesce(max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole,
-                        min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole) AS came_first
-                    FROM (SELECT *, late AS is_late FROM (SELECT *, (abs(coalesce(value, 0)) > 1e+19) AS out_of_range FROM (
-                          SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.id, coalesce(e.created_at, e.received_at) AS sequence_at, e.created_at IS NULL AS is_unstamped, e.valid_from,
-                            e.items_total, e.discounts, e.currency, e.order_id, e.sender, e.value, e.value::text::numeric AS digits, 0 AS scale
-                          FROM event e JOIN (
-                            SELECT a.id, a.unit_key, (a.treatment + 32768 * CASE WHEN g.value IS NULL THEN 0 WHEN g.value = $5::text THEN 1 WHEN g.value = $6::text THEN 2 WHEN g.value = $7::text THEN 3 WHEN g.value = $8::text THEN 4 WHEN g.value = $9::text THEN 5 WHEN g.value = $10::text THEN 6 WHEN g.value = $11::text THEN 7 WHEN g.value = $12::text THEN 8 WHEN g.value = $13::text THEN 9 WHEN g.value = $14::text THEN 10 WHEN g.value = $15::text THEN 11 WHEN g.value = $16::text THEN 12 WHEN g.value = $17::text THEN 13 WHEN g.value = $18::text THEN 14 WHEN g.value = $19::text THEN 15 WHEN g.value = $20::text THEN 16 WHEN g.value = $21::text THEN 17 WHEN g.value = $22::text THEN 18 WHEN g.value = $23::text THEN 19 WHEN g.value = $24::text THEN 20 ELSE 20 END)::integer AS treatment,
-                              greatest(a.exposed_at, a.assigned_at) AS exposed
-                            FROM (SELECT *, unit_key AS id FROM (
-                                SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
-                                FROM assignment a
-                                LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
-                                WHERE a.run_id = $1) s) a JOIN (SELECT * FROM unnest($25::uuid[], $26::text[]) loaded (unit_key, value)) g ON g.unit_key = a.unit_key
-                            WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
-                          WHERE e.type = 'purchase') e) dated) sent
-                    WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)
-                  ) marked) seen
-                WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late), same_currency AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late, currency)
-              ) timed) ranked
-            WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)) valued) purchase) act
-      WHERE fate = 'counts' AND NOT is_void AND value IS NOT NULL
-      GROUP BY treatment, unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END
-        HAVING bool_or(stands)) counted
-    WHERE treatment % 32768 = $3::smallint AND treatment - $4::integer BETWEEN 0 AND 32767) unranked
-  GROUP BY currency, value
-  WINDOW ascending AS (PARTITION BY currency ORDER BY value)) ranked;
+    WHERE treatment IS NOT NULL AND treatment - $3::integer BETWEEN 0 AND 32767) unranked
+  GROUP BY cell, value
+  WINDOW ascending AS (PARTITION BY cell ORDER BY value)) ranked GROUP BY cell;
 
 -- $3 = 1m0s, $4 = city, $6 = city, $7 = city, $8 = city, $9 = 999.999ms, $10 = 5m0s, $11 = 1ms, $13 = 1µs, $15 = 1m0s, $16 = city, $18 = city
 SELECT count(*) AS units, count(value) AS known, count(*) FILTER (WHERE value) AS after_exposure
