@@ -4,11 +4,13 @@ import (
 	"crypto/sha256"
 	"encoding/json"
 	"fmt"
+	"html"
 	"maps"
 	"net/http"
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -335,7 +337,19 @@ func (b *browser) sendRequest(r *http.Request) *httptest.ResponseRecorder {
 	return w
 }
 
+// pollURL matches the URL from which a page or a fragment without results is loaded again.
+var pollURL = regexp.MustCompile(`(?:http-equiv="refresh" content="2; url=|class="notice computing" role="status" data-again=")([^"]+)"`)
+
+// get requests a page. A browser without the script's cookie reloads the page until its results are computed, so that a test does not
+// depend on the speed of the machine.
 func (b *browser) get(path string) *httptest.ResponseRecorder {
 	b.t.Helper()
-	return b.sendRequest(httptest.NewRequestWithContext(b.t.Context(), http.MethodGet, path, nil))
+	for {
+		w := b.sendRequest(httptest.NewRequestWithContext(b.t.Context(), http.MethodGet, path, nil))
+		next := pollURL.FindSubmatch(w.Body.Bytes())
+		if next == nil || b.cookies["xpd_zone"] != "" {
+			return w
+		}
+		path = html.UnescapeString(string(next[1]))
+	}
 }
