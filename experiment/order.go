@@ -35,8 +35,9 @@ func bySending(a, b OrderTotal) int {
 
 // dropSuperseded removes the totals that were sent before the last version, because a version describes the whole order. A total
 // from the API without a creation stamp may have been delayed, so a version that took effect after the total's timestamp supersedes it too.
+// A total from the API that was sent up to ClockSkew after a change of the order's row only echoes that change.
 func dropSuperseded(totals []OrderTotal) []OrderTotal {
-	var lastVersion, lastChange time.Time
+	var lastVersion, lastChange, rowChange time.Time
 	for _, t := range totals {
 		if t.ValidFrom.After(lastChange) {
 			lastChange = t.ValidFrom
@@ -44,11 +45,16 @@ func dropSuperseded(totals []OrderTotal) []OrderTotal {
 		if !t.ValidFrom.IsZero() && t.sequenceTime().After(lastVersion) {
 			lastVersion = t.sequenceTime()
 		}
+		if at := cmp.Or(t.CreatedAt, t.ValidFrom); !t.ValidFrom.IsZero() && t.ItemsTotal > 0 && at.After(rowChange) {
+			rowChange = at
+		}
 	}
 	return slices.DeleteFunc(slices.Clone(totals), func(t OrderTotal) bool {
 		isUnsequenced := t.CreatedAt.IsZero() && t.ValidFrom.IsZero() && !t.IsImported
 		isOutdated := isUnsequenced && t.ItemsTotal > 0 && lastChange.Sub(t.OccurredAt) >= time.Second
-		return isOutdated || t.sequenceTime().Before(lastVersion)
+		isFileRow := t.IsImported && t.CreatedAt.IsZero()
+		isEcho := t.ItemsTotal > 0 && t.ValidFrom.IsZero() && !isFileRow && !t.sequenceTime().After(rowChange.Add(ClockSkew))
+		return isOutdated || isEcho || t.sequenceTime().Before(lastVersion)
 	})
 }
 

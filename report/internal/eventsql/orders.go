@@ -117,19 +117,23 @@ func alikeWindowSQL() string {
 //   - A more trusted sender has reported a total (distrusted). A browser client thus cannot correct, cancel, refund or backdate an order that
 //     the application's server reported.
 //   - The event is a total that was sent before the order's last version (superseded). An unsequenced total other than a
-//     cancellation is also superseded if a version took effect, or was read, after the total's timestamp.
+//     cancellation is also superseded if a version took effect, or was read, after the total's timestamp. So is an echo: a total from the API that
+//     was sent up to experiment.ClockSkew after a change of the order's row, and therefore describes that change.
 //
 // The column came_first marks the total that determines when the order was placed. That is the last version, or else the first total
 // sent (sent_first) even if it is distrusted, because browsers report many orders that the server only corrects or cancels.
 func overruledSQL(q *Query, purchases string) string {
 	lastChange := `max(greatest(valid_from, sequence_at)) FILTER (WHERE ` + isVersionSQL() + `) OVER whole`
 	isOutdated := `items_total > 0 AND occurred_at + ` + q.Arg(RepeatedWithin, "interval") + ` < ` + lastChange + ` AND ` + isUnsequencedSQL
+	rowChange := `max(CASE WHEN is_unstamped THEN valid_from ELSE sequence_at END) FILTER (WHERE items_total > 0 AND ` + isVersionSQL() + `) OVER whole`
+	isEcho := `items_total > 0 AND valid_from IS NULL AND NOT (` + isFileRowSQL + `) AND sequence_at <= ` + rowChange + ` + ` + q.Arg(experiment.ClockSkew, "interval")
 	return `
 		SELECT *, distrusted OR superseded AS overruled
 		FROM (
 			SELECT *, (sender > min(` + trustSQL() + `) FILTER (WHERE items_total >= 0) OVER whole) IS TRUE AS distrusted,
 				(items_total >= 0 AND sequence_at < max(sequence_at) FILTER (WHERE ` + isVersionSQL() + `) OVER whole
-					OR ` + isOutdated + `) IS TRUE AS superseded,
+					OR ` + isOutdated + `
+					OR ` + isEcho + `) IS TRUE AS superseded,
 				sequence_at = min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole AS sent_first,
 				sequence_at = coalesce(max(sequence_at) FILTER (WHERE ` + isVersionSQL() + `) OVER whole,
 					min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole) AS came_first

@@ -159,24 +159,27 @@ func (r *session) ordersSQL(purchases string, c eventsql.EventFilter) string {
 	}
 	isVersion := isVersionSQL()
 	const isUnsequenced = `amount > 0 AND unstamped AND NOT dated AND ` + isNotFromFileSQL
+	const mayEcho = `amount > 0 AND NOT dated AND NOT (` + isFileRowSQL + `)`
 	grouped := `
 	SELECT person, cell, part, exposed, ` + isLate + ` AS changed_late, beyond, named, groupArray(occurred) AS ts, groupArray(sent) AS rs, groupArray(name) AS names,
 		groupArray(amount) AS amounts, groupArray(off) AS offs, groupArray(code) AS codes, groupArray(val) AS vals, groupArray(unsigned) AS unsigneds,
 		groupArray(tells) AS tellings, groupArray(matches) AS matchings, groupArray(trust) AS trusts, groupArray(` + isVersion + `) AS versions,
 		groupArray(` + isUnsequenced + `) AS unsequenceds, countIf(` + isVersion + `) AS version_count, maxIf(greatest(t, sent), ` + isVersion + `) AS last_change,
+		groupArray(` + mayEcho + `) AS may_echos, maxIf(if(unstamped, t, sent), amount > 0 AND ` + isVersion + `) AS row_change,
 		countIf(amount >= 0) AS totals, minIf(trust, amount >= 0) AS best, minIf(sent, amount >= 0) AS first_sent,
 		greatest(first_sent, maxIf(sent, ` + isVersion + `)) AS placing_sent
 	FROM ` + purchases + `
 	GROUP BY person, cell, part, exposed, changed_late, beyond, named, order_name`
 	accepted := `
 	SELECT ` + carried + `,
-		arrayMap((a, r, x, u) -> a >= 0 AND r < placing_sent OR u AND version_count > 0 AND x + ` + repeatedWithin + ` < last_change,
-			amounts, rs, ts, unsequenceds) AS olds,
+		arrayMap((a, r, x, u, e) -> a >= 0 AND r < placing_sent OR u AND version_count > 0 AND x + ` + repeatedWithin + ` < last_change
+				OR e AND r <= row_change + ` + skew + `,
+			amounts, rs, ts, unsequenceds, may_echos) AS olds,
 		arrayMap((s, old) -> old OR totals > 0 AND s > best, trusts, olds) AS overs, arrayMap((o, r) -> NOT o OR r = placing_sent, overs, rs) AS heards,
 		arrayMap((s, r) -> NOT (totals = 0 OR s <= best OR r = first_sent), trusts, rs) AS mutes,
 		arrayMap((v, a, s) -> if(a < 0 OR s > best, nan, v), vals, amounts, trusts) AS givens,
 		arrayReduce('min', arrayFilter((x, a, r) -> a >= 0 AND r = placing_sent, ts, amounts, rs)) AS first_at
-	FROM (` + grouped + `) WHERE ` + forceReadSQL(`totals, best, first_sent, placing_sent, version_count, last_change`)
+	FROM (` + grouped + `) WHERE ` + forceReadSQL(`totals, best, first_sent, placing_sent, version_count, last_change, row_change`)
 	timed := `
 	SELECT ` + carried + `, overs, olds, mutes, givens, first_at, arrayCount(h -> h, heards) AS purchases,
 		arrayReduce('min', arrayFilter((x, a, h) -> a >= 0 AND h, ts, amounts, heards)) AS earliest,

@@ -33,8 +33,10 @@ func (s *sender) sendByTrigger(o shopmodel.Order) []shopmodel.Order {
 }
 
 // sendLateCopy sometimes sends the order's first total over HTTP too, days late and with the application's clock. The copy changes nothing,
-// but a copy from an SDK can have a property that the table lacks. sendLateCopy returns the order with that property.
+// even if its total includes shipping. However, a copy from an SDK can have a property that the table lacks. sendLateCopy returns the order
+// with that property.
 func (s *sender) sendLateCopy(o shopmodel.Order) shopmodel.Order {
+	const shippingCost = 490
 	first := o.Versions[0]
 	isTooEarly := len(o.Versions) > 1 && o.Versions[1].At.Sub(first.PlacedAt) < 2*time.Second
 	if first.Status != shopmodel.Paid || isTooEarly || !s.oneIn(3) {
@@ -46,6 +48,7 @@ func (s *sender) sendLateCopy(o shopmodel.Order) shopmodel.Order {
 	hasDevice := slices.ContainsFunc(o.Versions, func(v shopmodel.Version) bool { return v.Properties["device"] != nil })
 	if !hasDevice && first.At.Equal(first.PlacedAt) && s.erasureOf(first.Buyer).Equal(endOfTime) {
 		m.At, m.sentAt, m.via, m.Properties = first.At, first.At.Add(time.Microsecond), viaQueue, map[string]any{"device": "mobile"}
+		m.Total += shippingCost
 		o.Versions = slices.Clone(o.Versions)
 		for i, v := range o.Versions {
 			o.Versions[i].Properties = maps.Clone(m.Properties)
