@@ -60,7 +60,8 @@ func (s *sender) sendLateCopy(o shopmodel.Order) shopmodel.Order {
 }
 
 // cancelForEarlierBuyers sometimes follows a new buyer with the cancellation that an application without a trigger has to send. The
-// cancellation changes nothing.
+// cancellation changes nothing. It never names the new buyer, whose order it would cancel. It never follows an erasure either, because
+// xpd cannot tell a cancellation of an anonymous order from a free order.
 func (s *sender) cancelForEarlierBuyers(o shopmodel.Order) {
 	for i, v := range o.Versions[1:] {
 		earlier := o.Versions[i]
@@ -69,6 +70,10 @@ func (s *sender) cancelForEarlierBuyers(o shopmodel.Order) {
 		}
 		cancellation := shopmodel.Event{At: v.At.Add(time.Microsecond), User: s.chooseMergedID(earlier.Buyer, o), Type: shopmodel.Purchase}
 		cancellation.Currency = earlier.Currency
+		followsErasure := slices.ContainsFunc(o.Versions[:i], func(e shopmodel.Version) bool { return s.erasureOf(e.Buyer).Before(v.At) })
+		if cancellation.User == v.Buyer || followsErasure {
+			continue
+		}
 		s.send(message{Event: cancellation, orderID: o.ID, sentAt: cancellation.At, via: pick(s.random, viaTrack, viaHTTP, viaQueue), hasDerivedID: s.oneIn(4)})
 	}
 }

@@ -24,7 +24,7 @@ func identityKeysSQL(key string) string {
 // followTimelineSQL distributes an order's events over the tenures $1 to $4. Each event goes to the tenure with which it ends, and leaves a
 // copy in each earlier tenure in which it was in effect. A refund's copies are made only from the refund itself, so that their IDs prevent
 // duplicates. Refunds from files stay, and so do plain totals from files unless $5 is true. An event from the API that names a merged ID
-// of a buyer is treated as that buyer's event.
+// of a buyer is treated as that buyer's event. So is any plain total, because an application can derive IDs that look like those of files.
 //
 //nolint:gochecknoglobals // The statement is built once from the list of fields.
 var followTimelineSQL = `
@@ -39,7 +39,7 @@ WITH tenure AS (
 	FROM member m
 	CROSS JOIN LATERAL (
 		SELECT * FROM event e
-		WHERE e.unit_key = m.unit_key AND e.order_id = m.order_id AND (m.unit_key = m.buyer OR ` + fromAPISQL + `)
+		WHERE e.unit_key = m.unit_key AND e.order_id = m.order_id AND (m.unit_key = m.buyer OR ` + fromAPISQL + ` OR e.items_total >= 0 AND e.valid_from IS NULL)
 			AND (e.valid_until IS NOT NULL OR e.type <> '` + movedType + `'
 				AND (` + fromAPISQL + ` OR e.items_total >= 0 AND (e.valid_from IS NOT NULL OR $5)))
 		OFFSET 0

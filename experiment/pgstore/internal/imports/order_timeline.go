@@ -109,12 +109,16 @@ func (o *storedOrder) listClaims(l orderLookup) (claims []claim) {
 // listTimelines returns the tenures of each order with the ID that has had several tenures. Normally an ID belongs to one order.
 func (o *storedOrder) listTimelines(l orderLookup) (timelines [][]tenure) {
 	var orders [][]claim
-	for _, c := range o.listClaims(l) {
+	all := o.listClaims(l)
+	for _, c := range all {
 		i := slices.IndexFunc(orders, func(earlier []claim) bool {
 			return slices.ContainsFunc(earlier, func(e claim) bool { return e.unit == c.unit })
 		})
 		if i < 0 {
-			i = slices.IndexFunc(orders, func(earlier []claim) bool { return c.continues(earlier, l, len(orders) == 1) })
+			first := c.findFirstVersion(all)
+			i = slices.IndexFunc(orders, func(earlier []claim) bool {
+				return c.continues(earlier, l, len(orders) == 1) || first.continues(earlier, l, len(orders) == 1)
+			})
 		}
 		if i < 0 {
 			i, orders = len(orders), append(orders, nil)
@@ -128,6 +132,14 @@ func (o *storedOrder) listTimelines(l orderLookup) (timelines [][]tenure) {
 		}
 	}
 	return timelines
+}
+
+// findFirstVersion returns the first version of c's unit, or else c. A plain total that precedes this version says less about the order.
+func (c claim) findFirstVersion(claims []claim) claim {
+	if i := slices.IndexFunc(claims, func(v claim) bool { return v.unit == c.unit && !v.ValidFrom.IsZero() }); i >= 0 {
+		return claims[i]
+	}
+	return c
 }
 
 // continues reports whether a unit's first claim belongs to the order of the earlier claims, and not to another order with the same ID.

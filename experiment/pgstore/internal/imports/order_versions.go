@@ -214,7 +214,8 @@ func (u *orderUpdate) findStart(file EventFile, now time.Time) time.Time {
 		return u.OccurredAt
 	}
 	start := cmp.Or(u.CreatedAt, u.ChangedAt, now)
-	if u.holder == nil && u.isRemoved && start.Equal(u.OccurredAt) {
+	followsVersion := slices.ContainsFunc(u.listTotals(), func(t storedTotal) bool { return !t.ValidFrom.IsZero() })
+	if !followsVersion && u.isRemoved && start.Equal(u.OccurredAt) {
 		return start.Add(time.Microsecond) // A restore must not take the version for the first version of another order.
 	} else if u.holder == nil {
 		return start
@@ -247,7 +248,8 @@ func (u *orderUpdate) correctStart(start time.Time, file EventFile, now time.Tim
 func (u *orderUpdate) chooseTime() time.Time {
 	at := u.OccurredAt
 	for _, t := range u.listTotals() {
-		if t.ItemsTotal == 0 && *u.ItemsTotal > 0 && !u.isOutdated() && isSameTime(t.OccurredAt, u.OccurredAt) {
+		isForEarlierBuyer := t.ValidFrom.IsZero() && u.changesBuyer()
+		if t.ItemsTotal == 0 && *u.ItemsTotal > 0 && !u.isOutdated() && !isForEarlierBuyer && isSameTime(t.OccurredAt, u.OccurredAt) {
 			at = latestOf(at, t.OccurredAt.Add(time.Microsecond))
 		}
 	}
