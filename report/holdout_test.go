@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/report/content"
 )
 
@@ -61,6 +62,12 @@ func TestHoldout(t *testing.T) {
 			want[1]++
 		}
 		events = append(events, newRoundsEvent(id, at, rounds))
+	}
+	f.runStore(t)
+	for _, id := range units("tester ", 8) { // Testers and their merged IDs belong to neither group.
+		testkit.NoError(t, f.ForceTreatment(t.Context(), "button", unit(id), "green"))
+		f.mergeIdentities(t, id, id+" account")
+		events = append(events, newRoundsEvent(id, at, 1000))
 	}
 	f.importEvents(t, events...)
 

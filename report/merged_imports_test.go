@@ -49,3 +49,18 @@ func TestReport_ofAssignmentsThatAreImportedForMergedIDs(t *testing.T) {
 		})
 	}
 }
+
+func TestReport_ignoresMergedAssignmentsFromAfterTheStop(t *testing.T) {
+	t.Parallel()
+	s := newStory(t, nil)
+	s.runStore(t)
+	user := s.exposeNewUnits("a", 1)[0]
+	s.advanceClock(time.Hour)
+	s.moveToState(experiment.StateStopped)
+	s.advanceClock(time.Hour)
+	s.importExposures(t, "b", s.now(), "laptop")
+	s.mergeIdentities(t, "laptop", user)
+	if r := s.readCurrentReport(); r.Exposed() != 1 || r.LeftOut.Conflicting != 0 {
+		t.Errorf("%d units count, and %d are conflicting", r.Exposed(), r.LeftOut.Conflicting)
+	}
+}

@@ -7,7 +7,9 @@ import (
 	"time"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/report"
+	"github.com/xpd-platform/xpd/report/content"
 )
 
 // reportOnOneUnit returns the result of a metric, on each engine, for a treatment whose only unit u has the events.
@@ -109,6 +111,35 @@ func TestMetric_explainsPurchasesWithoutAValue(t *testing.T) {
 		if !strings.Contains(m.Problem, "use the kind sales") || m.LeftOut.WithoutValue != 2 {
 			t.Errorf("the problem is %q and the excluded events are %+v, want advice and 2 events without a value", m.Problem, m.LeftOut)
 		}
+	}
+}
+
+func TestMetric_treatmentWithoutValuesDoesNotWin(t *testing.T) {
+	t.Parallel()
+	s := newStory(t, func(d *experiment.Definition) {
+		d.Metrics = []experiment.Metric{{Key: "wait", Kind: experiment.MetricMean, Event: "rounds", LowerIsBetter: true}}
+	})
+	var events []experiment.Event
+	for _, id := range s.exposeNewUnits("b", 200) {
+		events = append(events, newEvent(id, "rounds", s.now()))
+	}
+	control := s.exposeNewUnits("a", 200)
+	s.importEvents(t, events...)
+	var file strings.Builder
+	h := testkit.Must(s.History(t.Context(), "button", content.HistoryQuery{}))(t)
+	if testkit.NoError(t, h.WriteSheet(&file)); h.Metrics[0].Problem == "" || strings.Contains(file.String(), "wait") {
+		t.Errorf("without any values, the history has the problem %q and the file:\n%s", h.Metrics[0].Problem, &file)
+	}
+	if difference := s.readCurrentReport().Metrics[0].Comparisons()[0].Difference; difference.Estimate.Defined {
+		t.Errorf("without any values, the difference is %+v", difference)
+	}
+	events = nil
+	for i, id := range control {
+		events = append(events, newRoundsEvent(id, s.now(), float64(200+i%9)))
+	}
+	s.importEvents(t, events...)
+	if r := s.readCurrentReport(); r.Winner != "" || len(r.BeatControl) > 0 || !strings.Contains(r.Answer, `of the treatment b has a value`) {
+		t.Errorf("the winner is %q, %v beat the control, and the answer is %q", r.Winner, r.BeatControl, r.Answer)
 	}
 }
 

@@ -27,7 +27,7 @@ import (
 
 // reportTables lists the tables that reports read.
 const reportTables = `alias, assignment, assignment_conflict, change_log, change_tally, domain, erasure, event, exclusion,
-	experiment, experiment_version, exposure, frozen_result, input_change, interim_analysis, legacy_plan, run, run_need, unit, unit_attribute,
+	experiment, experiment_version, exposure, forced, frozen_result, input_change, interim_analysis, legacy_plan, run, run_need, unit, unit_attribute,
 	unlike_run, ` + gaps.Tables + `, ` + outbox.Tables
 
 // The engine gets little CPU time on a busy host. PostgreSQL therefore takes over the report of a small run if the engine has not finished

@@ -129,7 +129,7 @@ ON CONFLICT (unit_key) DO UPDATE SET person = excluded.person, changed = exclude
 
 	// insertAliasConflictsSQL excludes an identity from the reports of a run if the identity had two treatments in the
 	// run ("mixed"), was also in another running or paused experiment of the layer ("twice"), or includes a tester of the running or
-	// paused experiment.
+	// paused experiment. An assignment from after the stop says nothing about the run.
 	insertAliasConflictsSQL = `
 INSERT INTO assignment_conflict (run_id, unit_key)
 SELECT DISTINCT run_id, person
@@ -141,9 +141,11 @@ FROM (
 			SELECT FROM alias o JOIN forced f ON f.unit_key = o.unit_key WHERE o.person = m.person AND f.experiment_id = live.id
 		) AS is_tester
 	FROM alias m
-	CROSS JOIN LATERAL (SELECT run_id, treatment FROM assignment WHERE unit_key = m.unit_key OFFSET 0) a
+	CROSS JOIN LATERAL (SELECT run_id, treatment, assigned_at FROM assignment WHERE unit_key = m.unit_key OFFSET 0) a
 	LEFT JOIN experiment live ON live.run_id = a.run_id AND live.state IN ('running', 'paused')
-	WHERE m.person = ANY ($1::uuid[])
+	WHERE m.person = ANY ($1::uuid[]) AND (live.id IS NOT NULL OR NOT EXISTS (
+		SELECT FROM run r JOIN experiment_version v USING (experiment_id)
+		WHERE r.id = a.run_id AND v.state = 'stopped' AND v.at >= r.started_at AND v.at < a.assigned_at))
 	WINDOW run AS (PARTITION BY m.person, a.run_id), layer AS (PARTITION BY m.person, live.layer_id)
 ) had
 WHERE mixed OR twice OR is_tester

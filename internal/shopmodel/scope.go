@@ -60,7 +60,9 @@ func (s Story) Units(scope Scope) []Unit {
 	var units []Unit
 	for person, exposures := range groupExposures(s.Exposures, scope, people) {
 		first := findFirst(exposures)
-		sawTwoTreatments := slices.ContainsFunc(exposures, func(e Exposure) bool { return e.Treatment != first.Treatment })
+		sawTwoTreatments := slices.ContainsFunc(exposures, func(e Exposure) bool {
+			return e.Treatment != first.Treatment && (scope.Stop.IsZero() || !e.At.After(scope.Stop))
+		})
 		if scope.selects(first.At) && !sawTwoTreatments {
 			units = append(units, s.describeUnit(person, first, exposures, scope, people))
 		}

@@ -153,7 +153,7 @@ func (h History) table(places func(currency string) int) [][]string {
 		for j, t := range day.Treatments {
 			units := []string{strconv.FormatInt(t.New, 10), strconv.FormatInt(t.Exposed, 10), strconv.FormatBool(day.Mismatch)}
 			for _, m := range h.Metrics {
-				if len(m.Days) == 0 {
+				if len(m.Days) == 0 || m.Problem != "" {
 					continue
 				}
 				r, divisor := m.Days[i].Results[j], math.Pow10(places(m.Currency))
@@ -166,7 +166,7 @@ func (h History) table(places func(currency string) int) [][]string {
 				}
 				rows, units = append(rows, row), make([]string, len(units))
 			}
-			if units[0] != "" { // no metric has any days
+			if units[0] != "" { // no metric has a result
 				rows = append(rows, append(append([]string{day.Date, t.Treatment}, units...), make([]string, 11)...))
 			}
 		}

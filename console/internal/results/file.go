@@ -86,6 +86,9 @@ func (out *Result) Cells(parts string) [][]tables.Cell {
 	for _, m := range out.Metrics {
 		for _, r := range m.Rows {
 			f := r.File
+			if m.Problem != "" {
+				f = exportValues{Currency: f.Currency, Units: f.Units, Verdict: "no result"}
+			}
 			isAdjusted = isAdjusted || f.Adjusted != ""
 			rows = append(rows, []tables.Cell{
 				text(r.Part), text(m.Name), text(m.What), text(r.Treatment), text(map[bool]string{true: "yes"}[r.Control]),

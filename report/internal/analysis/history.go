@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/xpd-platform/xpd/experiment"
@@ -211,12 +212,8 @@ func (p History) measure(ctx context.Context, m experiment.Metric, points []poin
 	if err != nil {
 		return out, err
 	}
-	if len(rows[last]) == 0 {
-		if out.problem, err = p.Source.NeverReceived(ctx, m); err != nil {
-			return out, err
-		}
-	} else if m.CapQuantile != 0 && len(caps) == 0 {
-		out.problem = zeroCapProblem(m, rows[last])
+	if out.problem, err = p.findProblem(ctx, m, caps, rows[last], points[last].arms); err != nil {
+		return out, err
 	}
 	out.currencies = currencies(m, rows[last])
 	for i, point := range points {
@@ -232,6 +229,24 @@ func (p History) measure(ctx context.Context, m experiment.Metric, points []poin
 		out.days = append(out.days, day)
 	}
 	return out, nil
+}
+
+// findProblem returns why m has no result, given its sums on the last day, or "".
+func (p History) findProblem(ctx context.Context, m experiment.Metric, caps Caps, rows []SumsRow, arms []Arm) (string, error) {
+	if len(rows) == 0 {
+		return p.Source.NeverReceived(ctx, m)
+	}
+	mayLackValues := func(r SumsRow) bool { return r.Counted > 0 && strings.Trim(r.Sum, "0.") == "" }
+	if m.Kind.Traits().NeedsValue && slices.ContainsFunc(rows, mayLackValues) {
+		current, err := p.Source.Sums(ctx, m, caps) // Only these sums count the events without a value.
+		if problem := describeMissingValues(m, current, arms); err != nil || problem != "" {
+			return problem, err
+		}
+	}
+	if m.CapQuantile != 0 && len(caps) == 0 {
+		return zeroCapProblem(m, rows), nil
+	}
+	return "", nil
 }
 
 // histories returns one history per currency. The days must already have been evaluated.

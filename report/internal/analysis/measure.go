@@ -4,13 +4,11 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"maps"
 	"slices"
 	"strconv"
 
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/report/content"
-	"github.com/xpd-platform/xpd/stats/figure"
 )
 
 // Fill computes the unit counts and the comparisons of a report into out. The caller must then call Evaluate, which adds the
@@ -39,6 +37,12 @@ func (d *Design) Fill(ctx context.Context, s Source, interim Interim, settings c
 		}
 	}
 	out.Days, err = d.measureDays(ctx, s, settings.Days, arms, caps)
+	for _, segment := range out.Segments {
+		alignCurrencies(segment.Metrics, out.Metrics)
+	}
+	for _, day := range out.Days {
+		alignCurrencies(day.Metrics, out.Metrics)
+	}
 	return err
 }
 
@@ -131,7 +135,7 @@ func (d *Design) measureResults(ctx context.Context, s Source, m experiment.Metr
 		if out.Problem, err = s.NeverReceived(ctx, m); err != nil {
 			return out, err
 		}
-	} else if problem := describeMissingValues(m, rows); problem != "" {
+	} else if problem := describeMissingValues(m, rows, arms); problem != "" {
 		out.Problem = problem
 	} else if m.CapQuantile != 0 && len(caps) == 0 && slices.ContainsFunc(rows, isCounted) {
 		out.Problem = zeroCapProblem(m, rows)
@@ -139,31 +143,7 @@ func (d *Design) measureResults(ctx context.Context, s Source, m experiment.Metr
 	out.LeftOut = excludedEvents(m.Kind.Traits(), rows)
 	out.LeftOut.OpenWindow = immature
 	err = d.addResults(&out, metricMethod, currencies(m, rows), rows, caps, arms)
-	if describeMissingValues(m, rows) != "" { // The sums are 0 only because there is nothing to add.
-		for i := range out.Results {
-			out.Results[i].Value, out.Results[i].Variance = figure.Number{}, figure.Number{}
-		}
-	}
 	return out, err
-}
-
-// describeMissingValues returns a problem if m needs the field value, and none of its events has that field.
-func describeMissingValues(m experiment.Metric, rows []SumsRow) string {
-	var counted, withoutValue int64
-	for _, r := range rows {
-		counted, withoutValue = counted+r.Counted, withoutValue+r.WithoutValue
-	}
-	if !m.Kind.Traits().NeedsValue || counted == 0 || withoutValue < counted {
-		return ""
-	}
-	if m.Property != "" {
-		return fmt.Sprintf("no counted event %q has a number in the property %s; send a number such as 19.90, without a unit or a thousands separator", m.Event, m.Property)
-	}
-	advice := "send a number in that field, name a numeric property in the metric, or use the kind count"
-	if m.Event == experiment.EventPurchase {
-		advice = "the total of an order is not its value, so use the kind sales, with per: purchase for the average order, or the kind order_quantile"
-	}
-	return fmt.Sprintf("a metric of the kind %s reads the field value, but no counted event %q has a value; %s", m.Kind, m.Event, advice)
 }
 
 func unknownKindProblem(m experiment.Metric) string {
@@ -195,6 +175,9 @@ func (d *Design) addResults(out *content.Metric, metricMethod method, currencies
 		results, err := d.compare(metricMethod, m, arms, byStratum)
 		if err != nil {
 			return err
+		}
+		if countValueless(m, rows) > 0 {
+			clearValues(results)
 		}
 		unsigned := unsignedShare(currency, rows)
 		if i == 0 {
@@ -318,21 +301,4 @@ func addSteps(byTreatment map[int16]sums, stratum int, m experiment.Metric, rows
 		s.converted = s.steps[steps-1]
 		byTreatment[no] = s
 	}
-}
-
-// currencies lists the currencies of the counted events, ordered by descending number of units, so that a few foreign
-// purchases do not determine the main currency. If no event has a currency, the result is one empty string.
-func currencies(m experiment.Metric, rows []SumsRow) []string {
-	units := map[string]int64{}
-	for _, r := range rows {
-		if r.Counted > 0 && !m.Kind.Traits().Steps {
-			units[r.CurrencyCode()] += r.Converted
-		}
-	}
-	if len(units) == 0 {
-		return []string{""}
-	}
-	names := slices.Collect(maps.Keys(units))
-	slices.SortFunc(names, func(a, b string) int { return cmp.Or(cmp.Compare(units[b], units[a]), cmp.Compare(a, b)) })
-	return names
 }

@@ -30,6 +30,7 @@ func (d *Design) applyPlan(ctx context.Context, s Source, interim Interim, r *co
 			return err
 		}
 	}
+	d.keepCurrenciesOfVerdicts(current, latest)
 	// For a goal without incremental aggregates, earlier releases stored only the last interim analysis.
 	onlyInterim := interim.Stop == nil && latest != nil && slices.ContainsFunc(GoalsOf(d.e), s.IsMissing)
 	if !onlyInterim && (d.plan.Look < PlannedAnalyses || d.hasNewData(current, latest)) {
@@ -97,6 +98,7 @@ func (d *Design) evaluateInterimAnalyses(ctx context.Context, s Source, analyses
 		}
 		goals, err := d.replay(ctx, s, analysis)
 		if err == nil {
+			d.keepCurrenciesOfVerdicts(goals, latest)
 			err = d.evaluateStage(goals, latest, stage{number: analysis.No, legacy: analysis.isLegacy()})
 		}
 		if err != nil {

@@ -59,7 +59,7 @@ func (d *Design) measureQuantile(ctx context.Context, s Source, m experiment.Met
 		}
 	}
 	hasValues := slices.ContainsFunc(out.Results, func(r content.Result) bool { return r.Units > 0 })
-	if out.Problem = describeMissingValues(m, rows); !hasValues && out.Problem == "" {
+	if out.Problem = describeMissingValues(m, rows, arms); !hasValues && out.Problem == "" {
 		out.Problem, err = s.NeverReceived(ctx, m)
 	}
 	return out, err

@@ -122,6 +122,9 @@ func (d *Design) checkHeterogeneity(r content.Report) []content.Differing {
 			next := content.Differing{Metric: m.Metric, Treatment: result.Treatment, Share: heterogeneity.Share}
 			if !p.Defined && (d.isStopped() || !d.e.FixedHorizon) {
 				next.Untestable = "fewer than two segments have enough units with varying values"
+				if len(m.Others) > 0 {
+					next.Untestable += " in " + m.Currency
+				}
 			}
 			out, family = append(out, next), append(family, p)
 		}
@@ -133,11 +136,11 @@ func (d *Design) checkHeterogeneity(r content.Report) []content.Differing {
 }
 
 // segmentEffects returns the effect of one treatment on one metric in each segment that has enough units, and the total
-// number of units in those segments.
+// number of units in those segments. A segment that mostly pays in another currency has only a fraction of its effect in the main currency.
 func segmentEffects(d *Design, r content.Report, metricIndex, treatmentIndex int) (effects []stats.Estimate, units int64) {
 	for _, s := range r.Segments {
-		results := s.Metrics[metricIndex].In(r.Metrics[metricIndex].Currency).Results
-		if treatmentIndex >= len(results) {
+		results := s.Metrics[metricIndex].Results
+		if s.Metrics[metricIndex].Currency != r.Metrics[metricIndex].Currency || treatmentIndex >= len(results) {
 			continue
 		}
 		if c := results[treatmentIndex].Comparison; c.Withheld != content.NotYet && d.tests[c].explainShortage() == "" {

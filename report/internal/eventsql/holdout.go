@@ -39,9 +39,11 @@ func (s Scope) OfDomain(ctx context.Context, path []experiment.Domain, unitType 
 }
 
 // domainGroupsSQL selects the units of a domain. The treatment column is the unit's holdout group. Units that an ancestor
-// domain holds out are in neither group. Units whose ID was deleted cannot be bucketed and are omitted.
+// domain holds out are in neither group. Units whose ID was deleted cannot be bucketed and are omitted. So are the testers of
+// any experiment, whose treatments do not follow the holdout.
 func domainGroupsSQL(path []experiment.Domain, unitType string) string {
-	conditions := []string{`u.type = ` + quote(unitType)}
+	const testers = `SELECT coalesce(m.person, f.unit_key) FROM forced f LEFT JOIN alias m USING (unit_key)`
+	conditions := []string{`u.type = ` + quote(unitType), `u.key NOT IN (` + testers + `)`}
 	for i, d := range path[1:] {
 		hash := bucketHashSQL(d.Salt, unitType)
 		var slots []string

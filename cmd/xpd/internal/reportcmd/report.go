@@ -25,7 +25,7 @@ type Report struct {
 	No          int           `name:"run" placeholder:"N" help:"Number of the run to report on (default: the latest run)."`
 	Tolerance   time.Duration `default:"1m" placeholder:"DURATION" help:"Count events up to this long before the exposure, to allow for clock skew."`
 	AfterStop   time.Duration `default:"0s" placeholder:"DURATION" help:"Count events for this long after the run stopped."`
-	Conflicting bool          `help:"Include units that were exposed to more than one treatment."`
+	Conflicting bool          `help:"Include units that were assigned more than one treatment."`
 	By          string        `placeholder:"DIMENSION" help:"Break down the results by an event property or a kept attribute, by unit:returning, by experiment:KEY, or by two of these, such as device,country."`
 	Days        int           `placeholder:"N" help:"Break down the results by day since exposure, for this many days, to show whether an effect lasts."`
 	AsOf        string        `placeholder:"TIME" help:"Count only data received by this time, such as 2026-03-13T00:00:00Z."`

@@ -35,7 +35,7 @@ type Series struct {
 	No          int            `name:"run" placeholder:"N" help:"With --experiment: number of the run (default: the latest run)."`
 	Tolerance   *time.Duration `placeholder:"DURATION" help:"With --experiment: count events up to this long before the exposure (default: 1m)."`
 	AfterStop   time.Duration  `placeholder:"DURATION" help:"With --experiment: count events for this long after the run stopped."`
-	Conflicting bool           `help:"With --experiment: include units that were exposed to more than one treatment."`
+	Conflicting bool           `help:"With --experiment: include units that were assigned more than one treatment."`
 
 	clientflags.Flags `envprefix:"XPD_"`
 }

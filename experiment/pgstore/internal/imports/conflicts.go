@@ -85,8 +85,8 @@ SELECT DISTINCT $1::integer, i.unit_key, $2::timestamptz
 FROM import_assignment i
 JOIN alias m ON m.unit_key = i.unit_key
 JOIN alias o ON o.person = m.person
-CROSS JOIN LATERAL (SELECT treatment FROM assignment WHERE unit_key = o.unit_key AND run_id = $1 LIMIT 1) a
-WHERE a.treatment <> i.treatment AND (i.assigned_at > $3::timestamptz) IS NOT TRUE
+CROSS JOIN LATERAL (SELECT treatment, assigned_at FROM assignment WHERE unit_key = o.unit_key AND run_id = $1 LIMIT 1) a
+WHERE a.treatment <> i.treatment AND (greatest(i.assigned_at, a.assigned_at) > $3::timestamptz) IS NOT TRUE
 ORDER BY i.unit_key
 ON CONFLICT DO NOTHING`
 )
