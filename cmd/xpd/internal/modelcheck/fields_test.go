@@ -59,7 +59,7 @@ func TestEventFields_coverTheTypeEvent(t *testing.T) {
 // If a new field has missed a place, the failure names that place.
 func TestEventFields_takeEveryPath(t *testing.T) {
 	t.Parallel()
-	f, ctx := startFixture(t), t.Context()
+	f, ctx := startFixture(t, chooseEngines(0)...), t.Context()
 	f.expectColumns()
 	expect := func(place string, got any, want map[string]any) {
 		t.Helper()

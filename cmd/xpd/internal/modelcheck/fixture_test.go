@@ -3,6 +3,7 @@ package modelcheck
 import (
 	"encoding/json"
 	"log/slog"
+	"maps"
 	"math"
 	"regexp"
 	"slices"
@@ -23,6 +24,12 @@ import (
 
 const experimentKey = "checkout"
 
+// The engines that compute reports.
+const (
+	postgreSQL = "postgresql"
+	duckDB     = "duckdb"
+)
+
 // fixture is one node on a dedicated server, which also has the shop's database.
 type fixture struct {
 	t         *testing.T
@@ -40,14 +47,14 @@ type fixture struct {
 	adjusted map[string]int // the number of adjusted comparisons that were compared with the model, by metric
 }
 
-func startFixture(t *testing.T) *fixture {
+func startFixture(t *testing.T, engines ...string) *fixture {
 	t.Helper()
 	cluster := pgtest.NewCluster(t, 1)
 	f := &fixture{t: t, dir: t.TempDir(), adjusted: map[string]int{}, logger: slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelWarn}))}
 	f.clock.set(opening, time.Microsecond)
 	f.db = pgtest.DB{Pool: f.connect(cluster.DSN(0))}
 	f.node = apitest.Serve(t, f.db.Pool, func(o *api.Options) {
-		if *usesDuckDB {
+		if slices.Contains(engines, duckDB) {
 			apitest.WithEngine(t)(o)
 		}
 		o.Now, o.Logger, o.Timeout, o.ReportTimeout, o.StoreReportsAbove = f.clock.read, f.logger, time.Minute, time.Hour, math.MaxInt64
@@ -56,10 +63,8 @@ func startFixture(t *testing.T) *fixture {
 		DB: f.db, Experiments: f.node.Store, Past: f.node.Store, Now: f.clock.read, Timeout: time.Hour, StoreAbove: math.MaxInt64,
 	})
 	testkit.NoError(f.t, err)
-	f.reporters = map[string]*report.Reporter{"postgresql": postgres}
-	if *usesDuckDB {
-		f.reporters["duckdb"] = f.node.Reporter
-	}
+	f.reporters = map[string]*report.Reporter{postgreSQL: postgres, duckDB: f.node.Reporter}
+	maps.DeleteFunc(f.reporters, func(engine string, _ *report.Reporter) bool { return !slices.Contains(engines, engine) })
 	f.client, err = client.NewWith([]string{f.node.URL}, client.Options{Strict: true, HedgeAfter: -1})
 	testkit.NoError(f.t, err)
 	f.shop = f.openShop(cluster)

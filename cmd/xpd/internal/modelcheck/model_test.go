@@ -68,7 +68,7 @@ func TestReports_matchModel(t *testing.T) {
 				}
 				groups = append(groups, split(senders, max(1, len(paths)/len(chosen)))...)
 			}
-			found := startFixture(t).play(groups, reports)
+			found := startFixture(t, chooseEngines(from)...).play(groups, reports)
 			if len(found) > 0 {
 				t.Errorf("%d figures differ from the model:\n%s", len(found), summarize(found))
 			}
@@ -77,6 +77,32 @@ func TestReports_matchModel(t *testing.T) {
 			}
 		})
 	}
+}
+
+// TestReports_matchModelForRareStories replays stories that the default seeds do not resemble. In each, an application cancels an order for its
+// earlier buyer, with an event ID that looks like that of a file's row.
+func TestReports_matchModelForRareStories(t *testing.T) {
+	t.Parallel()
+	trigger := paths[slices.IndexFunc(paths, func(p path) bool { return p.name == "trigger" })]
+	var senders []*sender
+	for _, seed := range []uint64{492, 1073, 2884, 4030, 4957, 5914, 9964} {
+		senders = append(senders, newSender(trigger, seed))
+	}
+	for _, m := range startFixture(t, postgreSQL).play(split(senders, maxGroups), checks) {
+		t.Errorf("%s: %v", m.group.treatment, m)
+	}
+}
+
+// chooseEngines returns the engines for the batch that begins with a seed. PostgreSQL needs much longer than DuckDB for the same SQL, so
+// PostgreSQL computes only every fifth batch.
+func chooseEngines(seed uint64) []string {
+	switch {
+	case !*usesDuckDB:
+		return []string{postgreSQL}
+	case seed/seedsPerBatch%5 == 0 || *oneSeed >= 0:
+		return []string{postgreSQL, duckDB}
+	}
+	return []string{duckDB}
 }
 
 // split divides the senders of one path into at most n groups.
@@ -121,14 +147,15 @@ func summarize(found []mismatch) string {
 // narrow plays a failing group again in smaller groups, until it can describe a single story.
 func narrow(t *testing.T, groups []group, found []mismatch) {
 	t.Helper()
+	engines := chooseEngines(groups[0].senders[0].seed)
 	if !slices.ContainsFunc(found, mismatch.isLocal) {
-		found = append(found, startFixture(t).play(groups, withHistories(checks))...)
+		found = append(found, startFixture(t, engines...).play(groups, withHistories(checks))...)
 	}
 	culprit := found[max(0, slices.IndexFunc(found, mismatch.isLocal))]
 	senders := culprit.group.senders
 	if len(senders) > 1 && culprit.isLocal() {
 		groups = split(senders, maxGroups)
-		if again := startFixture(t).play(groups, withHistories(checks)); len(again) > 0 {
+		if again := startFixture(t, engines...).play(groups, withHistories(checks)); len(again) > 0 {
 			narrow(t, groups, again)
 			return
 		}

@@ -59,7 +59,7 @@ func TestReports_matchModelForRegulars(t *testing.T) {
 	for seed := *firstSeed; seed < *firstSeed+*seedCount; seed += seedsPerBatch {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			t.Parallel()
-			f, customers := startFixture(t), newRegulars(seed)
+			f, customers := startFixture(t, chooseEngines(seed)...), newRegulars(seed)
 			var figures []string
 			for _, m := range f.playRegulars(customers) {
 				figures = append(figures, fmt.Sprint(m.group.treatment, " in ", m))

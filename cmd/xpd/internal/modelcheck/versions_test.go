@@ -71,7 +71,8 @@ func (s *sender) cancelForEarlierBuyers(o shopmodel.Order) {
 		cancellation := shopmodel.Event{At: v.At.Add(time.Microsecond), User: s.chooseMergedID(earlier.Buyer, o), Type: shopmodel.Purchase}
 		cancellation.Currency = earlier.Currency
 		followsErasure := slices.ContainsFunc(o.Versions[:i], func(e shopmodel.Version) bool { return s.erasureOf(e.Buyer).Before(v.At) })
-		if cancellation.User == v.Buyer || followsErasure {
+		namesNewBuyer := cancellation.User != earlier.Buyer && accountOf(cancellation.User) == accountOf(v.Buyer)
+		if namesNewBuyer || followsErasure {
 			continue
 		}
 		s.send(message{Event: cancellation, orderID: o.ID, sentAt: cancellation.At, via: pick(s.random, viaTrack, viaHTTP, viaQueue), hasDerivedID: s.oneIn(4)})
