@@ -40,6 +40,9 @@ func NewEventID() [16]byte {
 	return id
 }
 
+// IsFromTable is the equivalent of FromTableSQL.
+func IsFromTable(id [16]byte) bool { return id[6]>>4 == 5 && id[8]>>4 == 1 }
+
 // RebuiltStampLead is the time by which the creation stamp of a rebuilt version precedes its time of placing. A version is rebuilt from
 // the old row of an update, if the order predates its trigger. Reports recognize such a version by this stamp.
 const RebuiltStampLead = time.Microsecond

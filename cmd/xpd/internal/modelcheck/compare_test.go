@@ -274,8 +274,8 @@ func (c *comparison) compareResult(m mismatch, got content.Result, all map[strin
 	if !math.IsNaN(want.Variance) {
 		expect("the variance", toFloat(got.Variance), want.Variance)
 	}
-	if m.metric.BaselineDays > 0 && got.Comparison != nil && got.Comparison.Adjusted != nil {
-		expect("the adjusted difference", toFloat(got.Comparison.Adjusted.Difference.Estimate), want.Adjusted-all[c.groups[0].treatment].Adjusted)
+	if control := all[c.groups[0].treatment]; m.metric.BaselineDays > 0 && control.Units > 0 && got.Comparison != nil && got.Comparison.Adjusted != nil {
+		expect("the adjusted difference", toFloat(got.Comparison.Adjusted.Difference.Estimate), want.Adjusted-control.Adjusted)
 	}
 }
 

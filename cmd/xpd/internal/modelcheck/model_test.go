@@ -79,14 +79,16 @@ func TestReports_matchModel(t *testing.T) {
 	}
 }
 
-// TestReports_matchModelForRareStories replays stories that the default seeds do not resemble. In each, an application cancels an order for its
-// earlier buyer, with an event ID that looks like that of a file's row.
+// TestReports_matchModelForRareStories replays stories that the default seeds do not resemble. On the path trigger, an application
+// cancels a moved order for its earlier buyer. On the path overlap, two events are in one second.
 func TestReports_matchModelForRareStories(t *testing.T) {
 	t.Parallel()
-	trigger := paths[slices.IndexFunc(paths, func(p path) bool { return p.name == "trigger" })]
+	seeds := map[string][]uint64{"trigger": {492, 1073, 2884, 4030, 4957, 5914, 9964}, overlapPath: {7781}}
 	var senders []*sender
-	for _, seed := range []uint64{492, 1073, 2884, 4030, 4957, 5914, 9964} {
-		senders = append(senders, newSender(trigger, seed))
+	for _, p := range paths {
+		for _, seed := range seeds[p.name] {
+			senders = append(senders, newSender(p, seed))
+		}
 	}
 	for _, m := range startFixture(t, postgreSQL).play(split(senders, maxGroups), checks) {
 		t.Errorf("%s: %v", m.group.treatment, m)

@@ -77,16 +77,19 @@ func (o *storedOrder) redateFirstVersions(l orderLookup) (changes orderRedatings
 }
 
 // listClaims returns the claims by their time. It omits the plain rows of files, whose order IDs need not be unique, and the plain totals
-// that arrived after a move, which come from the events API.
+// that arrived after a move, which come from the events API. It also omits the plain totals that follow a version, because only the table
+// can then change the buyer.
 func (o *storedOrder) listClaims(l orderLookup) (claims []claim) {
 	isFromTable := o.isFromTable(l)
 	var latestOwn time.Time // the latest time among the totals that have not followed their order to another buyer
+	var followsVersion bool
 	for _, c := range o.claims {
 		sentAt := sequenceTime(c.storedTotal)
 		followsMove := !o.movedAt.IsZero() && c.ReceivedAt.After(o.movedAt)
-		if c.ValidFrom.IsZero() && !c.isCopy() && (!isFromTable || followsMove) {
+		if c.ValidFrom.IsZero() && (followsVersion || !c.isCopy() && (!isFromTable || followsMove)) {
 			continue
 		}
+		followsVersion = followsVersion || ordertable.IsFromTable(c.id)
 		if c.at = c.ValidFrom; c.at.IsZero() || c.at.Equal(c.OccurredAt) && c.at.After(sentAt) {
 			c.at = sentAt
 		}
@@ -109,16 +112,12 @@ func (o *storedOrder) listClaims(l orderLookup) (claims []claim) {
 // listTimelines returns the tenures of each order with the ID that has had several tenures. Normally an ID belongs to one order.
 func (o *storedOrder) listTimelines(l orderLookup) (timelines [][]tenure) {
 	var orders [][]claim
-	all := o.listClaims(l)
-	for _, c := range all {
+	for _, c := range o.listClaims(l) {
 		i := slices.IndexFunc(orders, func(earlier []claim) bool {
 			return slices.ContainsFunc(earlier, func(e claim) bool { return e.unit == c.unit })
 		})
 		if i < 0 {
-			first := c.findFirstVersion(all)
-			i = slices.IndexFunc(orders, func(earlier []claim) bool {
-				return c.continues(earlier, l, len(orders) == 1) || first.continues(earlier, l, len(orders) == 1)
-			})
+			i = slices.IndexFunc(orders, func(earlier []claim) bool { return c.continues(earlier, l, len(orders) == 1) })
 		}
 		if i < 0 {
 			i, orders = len(orders), append(orders, nil)
@@ -132,14 +131,6 @@ func (o *storedOrder) listTimelines(l orderLookup) (timelines [][]tenure) {
 		}
 	}
 	return timelines
-}
-
-// findFirstVersion returns the first version of c's unit, or else c. A plain total that precedes this version says less about the order.
-func (c claim) findFirstVersion(claims []claim) claim {
-	if i := slices.IndexFunc(claims, func(v claim) bool { return v.unit == c.unit && !v.ValidFrom.IsZero() }); i >= 0 {
-		return claims[i]
-	}
-	return c
 }
 
 // continues reports whether a unit's first claim belongs to the order of the earlier claims, and not to another order with the same ID.

@@ -43,7 +43,7 @@ type repetition struct {
 }
 
 // findRepetitions pairs the batch's rows that isSelected accepts with their twins. Each twin stands for one row, and for none if the
-// batch also has the twin's own row. The rows that are closest to a twin choose first.
+// batch also has the twin's own row. The rows with values choose first, because fewer twins fit them, and then the rows that are closest to a twin.
 func (b eventBatch) findRepetitions(ctx context.Context, tx pgx.Tx, isSelected func(*experiment.Event) bool) (found []repetition, twins storedTwins, err error) {
 	rows := slices.DeleteFunc(slices.Clone(b.rows), func(r eventRow) bool { return !isSelected(r.event) })
 	if len(rows) == 0 || b.file.IDs == experiment.IDsFromSender {
@@ -57,7 +57,10 @@ func (b eventBatch) findRepetitions(ctx context.Context, tx pgx.Tx, isSelected f
 	}
 	isStored, err := findStoredKeys(ctx, tx, `SELECT id FROM event WHERE id = ANY ($1::uuid[])`, idsOfEvents(rows))
 	isTaken := map[experiment.EventID]bool{}
-	slices.SortStableFunc(rows, func(a, b eventRow) int { return cmp.Compare(twins.distanceFrom(a), twins.distanceFrom(b)) })
+	slices.SortStableFunc(rows, func(a, b eventRow) int {
+		hasValue := func(r eventRow) int { return map[bool]int{true: 1}[valueOf(r.event) != nil] }
+		return cmp.Or(hasValue(b)-hasValue(a), cmp.Compare(twins.distanceFrom(a), twins.distanceFrom(b)))
+	})
 	for _, r := range rows {
 		alike := twins.listTwins(r)
 		if i := slices.IndexFunc(alike, func(t twin) bool { return t.id == twins.ofSkipped[r.id] }); i >= 0 {
@@ -74,7 +77,7 @@ func (b eventBatch) findRepetitions(ctx context.Context, tx pgx.Tx, isSelected f
 	return found, twins, err
 }
 
-// chooseTwin returns the most certain match, and among equal matches the first that has the row's order ID. A total needs no twin if its order
+// chooseTwin returns the most certain match, and among equal matches the first that has the row's order ID or value. A total needs no twin if its order
 // has the total already.
 func (b eventBatch) chooseTwin(r eventRow, twins storedTwins, isTaken map[experiment.EventID]bool) (best repetition) {
 	for _, t := range twins.listTwins(r) {
@@ -83,7 +86,8 @@ func (b eventBatch) chooseTwin(r eventRow, twins storedTwins, isTaken map[experi
 			return repetition{}
 		}
 		k := min(t.compareWith(r, b.file.IDs), twins.limitMatch(t, r, b.file.IDs))
-		if (k > best.match || k == best.match && hasOrder && best.twin.order == "") && !isTaken[t.id] {
+		isCloser := hasOrder && best.twin.order == "" || valueOf(r.event) != nil && t.value != nil && best.twin.value == nil
+		if (k > best.match || k == best.match && isCloser) && !isTaken[t.id] {
 			best = repetition{eventRow: r, twin: t, match: k}
 		}
 	}
