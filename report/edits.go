@@ -123,6 +123,10 @@ func (r *Reporter) biasingEdits(ctx context.Context, e experiment.Experiment, ve
 			})
 		}
 	}
+	hasTraffic := func(v experiment.Version) bool { return len(v.Slots) > 0 }
+	if len(e.Slots) == 0 && !slices.ContainsFunc(listLiveVersions(e.Run, versions), hasTraffic) { // Domains and segments do not affect imported units.
+		return out, nil
+	}
 	targetChanges, err := targetEdits(ctx, r.o.Past, e)
 	return append(out, targetChanges...), err
 }

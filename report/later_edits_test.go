@@ -53,3 +53,16 @@ func TestReport_ignoresConflictsFromAfterTheStop(t *testing.T) {
 	}
 	s.expectReport("0/19 0/10")
 }
+
+func TestReport_holdoutDoesNotBiasARunWithoutTraffic(t *testing.T) {
+	t.Parallel()
+	for wantEdits, slots := range [][]experiment.SlotRange{{}, {{From: 0, To: 10_000}}} {
+		s := newStory(t, func(d *experiment.Definition) { d.Slots = slots })
+		s.simulateWave(10, 0, 0)
+		s.advanceClock(time.Hour)
+		testkit.Must(s.PutDomain(t.Context(), experiment.Domain{Key: experiment.EveryoneDomain, Holdout: 500}, 0))(t)
+		if edits := s.readCurrentReport().Edits; len(edits) != wantEdits {
+			t.Errorf("with the slots %v, the biasing edits are %+v", slots, edits)
+		}
+	}
+}
