@@ -143,6 +143,27 @@ func TestMetric_treatmentWithoutValuesDoesNotWin(t *testing.T) {
 	}
 }
 
+func TestMetric_noWinnerBesideATreatmentWithoutData(t *testing.T) {
+	t.Parallel()
+	s := newStory(t, func(d *experiment.Definition) {
+		d.Treatments = append(d.Treatments, experiment.Treatment{Key: "c", Weight: 1})
+		d.Metrics = []experiment.Metric{{Key: "score", Kind: experiment.MetricMean, Event: "rounds", Per: "rounds"}}
+	})
+	var events []experiment.Event
+	for bonus, treatment := range []string{"a", "b"} {
+		for i, id := range s.exposeNewUnits(treatment, 200) {
+			events = append(events, newRoundsEvent(id, s.now(), float64(10*bonus+i%9)))
+		}
+	}
+	s.exposeNewUnits("c", 200)
+	s.importEvents(t, events...)
+	s.advanceClock(time.Hour)
+	s.moveToState(experiment.StateStopped)
+	if r := s.readCurrentReport(); r.Winner != "" || !strings.Contains(r.Answer, "better than c") {
+		t.Errorf("the winner is %q, and the answer is %q", r.Winner, r.Answer)
+	}
+}
+
 func TestMetric_explainsItsEmptyResult(t *testing.T) {
 	t.Parallel()
 	withMetrics := func(d *experiment.Definition) {

@@ -1,6 +1,7 @@
 package shopmodel
 
 import (
+	"maps"
 	"math"
 	"slices"
 	"time"
@@ -44,7 +45,7 @@ func (m Metric) Adjust(units []Unit, scope Scope, control string) map[string]Eff
 	effects := map[string]Effect{}
 	byTreatment := groupBy(all, func(o observation) string { return o.treatment })
 	for treatment, group := range byTreatment {
-		if pairs := pairStrata(byTreatment[control], group, units); treatment != control && m.hasEnoughContributors(pairs) {
+		if pairs := pairStrata(byTreatment[control], group, units, m.Per != ""); treatment != control && m.hasEnoughContributors(pairs) {
 			effects[treatment] = m.compareAdjusted(pairs, slopes)
 		}
 	}
@@ -141,8 +142,9 @@ type pair struct {
 	weight             float64
 }
 
-// pairStrata returns the strata in which both arms have a standard error. The weights count all exposed units.
-func pairStrata(control, treatment []observation, exposed []Unit) (pairs []pair) {
+// pairStrata returns the strata in which both arms have a standard error. The weights count all exposed units, but are at most twice
+// the weights that the observations would give.
+func pairStrata(control, treatment []observation, exposed []Unit, isRatio bool) (pairs []pair) {
 	countExposed := func(like observation) (n float64) {
 		for _, u := range exposed {
 			if u.Treatment == like.treatment && u.Stratum == like.stratum {
@@ -152,13 +154,34 @@ func pairStrata(control, treatment []observation, exposed []Unit) (pairs []pair)
 		return n
 	}
 	stratumOf := func(o observation) int { return o.stratum }
-	treated := groupBy(treatment, stratumOf)
-	for stratum, c := range groupBy(control, stratumOf) {
+	treated, controls := groupBy(treatment, stratumOf), groupBy(control, stratumOf)
+	if isRatio {
+		dropSmallStrata(treated)
+		dropSmallStrata(controls)
+	}
+	weighObservations := func(p pair) float64 { return 1 / (1/float64(len(p.control)) + 1/float64(len(p.treatment))) }
+	var byExposure, byObservations float64
+	for stratum, c := range controls {
 		if t := treated[stratum]; len(t) > 0 && !math.IsNaN(estimateSquaredError(c)+estimateSquaredError(t)) {
-			pairs = append(pairs, pair{c, t, 1 / (1/countExposed(c[0]) + 1/countExposed(t[0]))})
+			p := pair{c, t, 1 / (1/countExposed(c[0]) + 1/countExposed(t[0]))}
+			pairs, byExposure, byObservations = append(pairs, p), byExposure+p.weight, byObservations+weighObservations(p)
 		}
 	}
+	for i, p := range pairs {
+		pairs[i].weight = min(p.weight/byExposure, 2*weighObservations(p)/byObservations)
+	}
 	return pairs
+}
+
+// dropSmallStrata removes the strata with fewer than ten observations, unless that would remove all strata.
+func dropSmallStrata(strata map[int][]observation) {
+	isSmall := func(_ int, group []observation) bool { return len(group) < 10 }
+	for stratum, group := range strata {
+		if !isSmall(stratum, group) {
+			maps.DeleteFunc(strata, isSmall)
+			return
+		}
+	}
 }
 
 // hasEnoughContributors counts the units of the smaller arm that make up its sum, which cannot be more than the converted units.

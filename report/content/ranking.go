@@ -51,13 +51,13 @@ func newRanking(r Report, m Metric) ranking {
 			c.better = append(c.better, *o)
 		}
 	}
-	c.findLeader()
+	c.findLeader(r.Treatments)
 	return c
 }
 
 // findLeader sets leader and rivals, using only the head-to-head comparisons. Differences from the control cannot rank
-// treatments, because they may come from periods with different base rates.
-func (c *ranking) findLeader() {
+// treatments, because they may come from periods with different base rates. A treatment without exposed units is no rival.
+func (c *ranking) findLeader(treatments []Treatment) {
 	if len(c.better) == 0 {
 		return
 	}
@@ -65,7 +65,8 @@ func (c *ranking) findLeader() {
 	c.leader = &c.better[max(0, slices.IndexFunc(c.better, func(r Result) bool { return len(headToHead) > 0 && r.Treatment == headToHead[0].Treatment }))]
 	for _, o := range c.others {
 		beaten := slices.ContainsFunc(headToHead, func(h HeadToHead) bool { return h.Against == o.Treatment && h.Better })
-		if o.Treatment != c.leader.Treatment && !beaten && (o.Units > 0 || o.Comparison.Decided()) {
+		isExposed := slices.ContainsFunc(treatments, func(t Treatment) bool { return t.Treatment == o.Treatment && t.Exposed > 0 })
+		if o.Treatment != c.leader.Treatment && !beaten && (isExposed || o.Units > 0 || o.Comparison.Decided()) {
 			c.rivals = append(c.rivals, o.Treatment)
 		}
 	}

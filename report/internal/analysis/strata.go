@@ -6,6 +6,8 @@ import (
 	"slices"
 	"time"
 
+	"gonum.org/v1/gonum/floats"
+
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/report/content"
 	"github.com/xpd-platform/xpd/report/internal/robust"
@@ -75,6 +77,7 @@ type stratifiedSums struct {
 	control   int              // index into arms
 	byStratum []map[int16]sums // by stratum and treatment number
 	weights   []float64        // by stratum; 0 if no treatment can be compared with the control
+	minUnits  []int64          // by arm; see findMinUnits
 }
 
 // stratify computes the weights of the strata, or returns nil if fewer than two strata have units. All treatments use
@@ -87,20 +90,55 @@ func stratify(metricMethod method, m experiment.Metric, arms []Arm, control int,
 		if slices.ContainsFunc(arms, func(a Arm) bool { return a.unitsByStratum[s] > 0 }) {
 			populated++
 		}
-		var inverse, others float64
-		for i, a := range arms {
-			if i != control && w.hasEstimate(s, i) {
-				inverse, others = inverse+1/float64(a.unitsByStratum[s]), others+1
-			}
-		}
-		if others > 0 && w.hasEstimate(s, control) {
-			w.weights[s] = 1 / (1/float64(arms[control].unitsByStratum[s]) + inverse/others)
-		}
 	}
 	if populated < 2 {
 		return nil
 	}
+	for arm := range arms {
+		w.minUnits = append(w.minUnits, w.findMinUnits(arm))
+	}
+	byData := make([]float64, len(byStratum))
+	for s := range byStratum {
+		w.weights[s] = w.weigh(s, func(arm int) int64 { return arms[arm].unitsByStratum[s] })
+		byData[s] = w.weigh(s, func(arm int) int64 { return metricMethod.units(w.sums(s, arm)) })
+	}
+	if total := floats.Sum(byData); total > 0 {
+		scale := maxOverweight * floats.Sum(w.weights) / total
+		for s := range byData {
+			w.weights[s] = min(w.weights[s], scale*byData[s])
+		}
+	}
 	return w
+}
+
+// maxOverweight limits a stratum's weight to a multiple of the weight that its units with data would give. Ratios and quantiles omit the
+// other units, which are the majority in a young stratum.
+const maxOverweight = 2
+
+// weigh returns the weight of a stratum for the given numbers of units.
+func (w *stratifiedSums) weigh(stratum int, countUnits func(arm int) int64) float64 {
+	var inverse, others float64
+	for arm := range w.arms {
+		if arm != w.control && w.hasEstimate(stratum, arm) {
+			inverse, others = inverse+1/float64(countUnits(arm)), others+1
+		}
+	}
+	if others == 0 || !w.hasEstimate(stratum, w.control) {
+		return 0
+	}
+	return 1 / (1/float64(countUnits(w.control)) + inverse/others)
+}
+
+// findMinUnits returns how many units with data an arm needs in a stratum. Two units give a standard error, but equal values often make
+// that error 0. A ratio or a quantile therefore waits for more units, unless no stratum has that many.
+func (w *stratifiedSums) findMinUnits(arm int) int64 {
+	omitsUnits := w.metric.Per != "" || w.metric.Kind.Traits().Quantile
+	for s := range w.byStratum {
+		if omitsUnits && w.method.units(w.sums(s, arm)) >= minUnitsPerArm {
+			return minUnitsPerArm
+		}
+	}
+	return 2
 }
 
 func (w *stratifiedSums) sums(stratum, arm int) sums { return w.byStratum[stratum][w.arms[arm].No] }
@@ -109,7 +147,7 @@ func (w *stratifiedSums) sums(stratum, arm int) sums { return w.byStratum[stratu
 func (w *stratifiedSums) hasEstimate(stratum, arm int) bool {
 	s := w.sums(stratum, arm)
 	value, _ := w.method.value(s)
-	return w.method.units(s) > 1 && value.Defined
+	return w.method.units(s) >= w.minUnits[arm] && value.Defined
 }
 
 // sharedStrata returns the strata in which a treatment can be compared with the control.
