@@ -148,7 +148,7 @@ func storeFileVersions(
 		return experiment.ImportResult{}, err
 	}
 	warnings, err := store.listWarnings(ctx)
-	return experiment.ImportResult{Inserted: store.changed, Corrected: len(store.corrected), Moved: len(store.moved), Remarks: warnings}, err
+	return experiment.ImportResult{Inserted: store.changed, Corrected: countOrders(store.corrected), Moved: countOrders(store.moved), Remarks: warnings}, err
 }
 
 // versionStore stores versions in one transaction.
@@ -327,4 +327,13 @@ func (s *versionStore) listWarnings(ctx context.Context) ([]string, error) {
 		describeOrders(s.reusedIDs, reusedIDWarning), describeOrders(refunded, refundedTotalWarning),
 		describeOrders(leftBehind, "the earlier buyer keeps the refunds from feeds and imports; load the refunds again with the new buyer"),
 	), nil
+}
+
+// countOrders counts an order once, even if several of its versions are among the updates.
+func countOrders(updates []*orderUpdate) int {
+	orders := map[string]bool{}
+	for _, u := range updates {
+		orders[u.Order] = true
+	}
+	return len(orders)
 }
