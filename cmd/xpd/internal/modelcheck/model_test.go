@@ -56,8 +56,9 @@ func TestReports_matchModel(t *testing.T) {
 	if len(chosen) == 0 {
 		t.Fatalf("there is no path %q", *onePath)
 	}
-	for ; first < end; first += seedsPerBatch {
-		from, to := first, min(first+seedsPerBatch, end)
+	size := uint64(seedsPerBatch * len(paths) / len(chosen)) // A report on few stories takes nearly as long as a report on many.
+	for ; first < end; first += size {
+		from, to := first, min(first+size, end)
 		t.Run(fmt.Sprintf("seeds %d to %d", from, to-1), func(t *testing.T) {
 			t.Parallel()
 			var groups []group
@@ -83,7 +84,7 @@ func TestReports_matchModel(t *testing.T) {
 // cancels a moved order for its earlier buyer. On the path overlap, two events are in one second.
 func TestReports_matchModelForRareStories(t *testing.T) {
 	t.Parallel()
-	seeds := map[string][]uint64{"trigger": {492, 1073, 2884, 4030, 4957, 5914, 9964}, overlapPath: {7781}}
+	seeds := map[string][]uint64{"trigger": {492, 1073, 2069, 2884, 4030, 4957, 5263, 5527, 5914, 9964}, overlapPath: {7781}}
 	var senders []*sender
 	for _, p := range paths {
 		for _, seed := range seeds[p.name] {

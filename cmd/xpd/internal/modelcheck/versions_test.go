@@ -60,8 +60,7 @@ func (s *sender) sendLateCopy(o shopmodel.Order) shopmodel.Order {
 }
 
 // cancelForEarlierBuyers sometimes follows a new buyer with the cancellation that an application without a trigger has to send. The
-// cancellation changes nothing. It never names the new buyer, whose order it would cancel. It never follows an erasure either, because
-// xpd cannot tell a cancellation of an anonymous order from a free order.
+// cancellation changes nothing. It never follows an erasure, because xpd cannot tell a cancellation of an anonymous order from a free order.
 func (s *sender) cancelForEarlierBuyers(o shopmodel.Order) {
 	for i, v := range o.Versions[1:] {
 		earlier := o.Versions[i]
@@ -71,8 +70,7 @@ func (s *sender) cancelForEarlierBuyers(o shopmodel.Order) {
 		cancellation := shopmodel.Event{At: v.At.Add(time.Microsecond), User: s.chooseMergedID(earlier.Buyer, o), Type: shopmodel.Purchase}
 		cancellation.Currency = earlier.Currency
 		followsErasure := slices.ContainsFunc(o.Versions[:i], func(e shopmodel.Version) bool { return s.erasureOf(e.Buyer).Before(v.At) })
-		namesNewBuyer := cancellation.User != earlier.Buyer && accountOf(cancellation.User) == accountOf(v.Buyer)
-		if namesNewBuyer || followsErasure {
+		if followsErasure {
 			continue
 		}
 		s.send(message{Event: cancellation, orderID: o.ID, sentAt: cancellation.At, via: pick(s.random, viaTrack, viaHTTP, viaQueue), hasDerivedID: s.oneIn(4)})

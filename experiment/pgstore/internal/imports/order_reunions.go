@@ -25,6 +25,7 @@ func identityKeysSQL(key string) string {
 // copy in each earlier tenure in which it was in effect. A refund's copies are made only from the refund itself, so that their IDs prevent
 // duplicates. Refunds from files stay, and so do plain totals from files unless $5 is true. An event from the API that names a merged ID
 // of a buyer is treated as that buyer's event. So is any plain total, because an application can derive IDs that look like those of files.
+// A cancellation up to the time $6 after a table's change of the buyer is meant for the earlier buyer, whichever ID it names.
 //
 //nolint:gochecknoglobals // The statement is built once from the list of fields.
 var followTimelineSQL = `
@@ -48,7 +49,8 @@ WITH tenure AS (
 	SELECT f.*, t.unit_key AS holder, t.order_id AS held_order, t.until, CASE WHEN is_carried THEN t.since ELSE own_from END AS new_from,
 		CASE WHEN is_carried THEN ` + carriedStampSQL(`t.since`) + ` ELSE f.created_at END AS new_stamp
 	FROM found f, tenure t, LATERAL (
-		SELECT t.since > coalesce(own_from, f.occurred_at) OR t.since IS NOT NULL AND t.unit_key <> f.buyer AND ` + isPlainTotalSQL + `
+		SELECT t.since > coalesce(own_from, f.occurred_at) OR t.since IS NOT NULL AND ` + isPlainTotalSQL + `
+			AND (t.unit_key <> f.buyer OR $5 AND f.items_total = 0 AND f.occurred_at <= t.since + $6::interval)
 	) carried (is_carried)
 ), leaving AS (
 	SELECT id, holder AS unit_key, 'purchase' AS type, occurred_at, received_at, sender, new_stamp AS created_at,
@@ -120,6 +122,6 @@ func (o *storedOrder) queueTimelines(b *pgx.Batch, l orderLookup) {
 			units, orders = append(units, t.unit), append(orders, t.order)
 			since, until = append(since, zeronull.Timestamptz(t.since)), append(until, zeronull.Timestamptz(t.until))
 		}
-		b.Queue(followTimelineSQL, units, orders, since, until, o.isFromTable(l))
+		b.Queue(followTimelineSQL, units, orders, since, until, o.isFromTable(l), experiment.ClockSkew)
 	}
 }

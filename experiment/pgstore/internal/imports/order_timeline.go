@@ -78,18 +78,19 @@ func (o *storedOrder) redateFirstVersions(l orderLookup) (changes orderRedatings
 
 // listClaims returns the claims by their time. It omits the plain rows of files, whose order IDs need not be unique, and the plain totals
 // that arrived after a move, which come from the events API. It also omits the plain totals that follow a version, because only the table
-// can then change the buyer.
+// can then change the buyer. The versions of release 0.5 look like plain totals, and stay.
 func (o *storedOrder) listClaims(l orderLookup) (claims []claim) {
-	isFromTable := o.isFromTable(l)
+	isFromTable, hasAnchor := o.isFromTable(l), o.hasAnchor(l)
 	var latestOwn time.Time // the latest time among the totals that have not followed their order to another buyer
 	var followsVersion bool
 	for _, c := range o.claims {
 		sentAt := sequenceTime(c.storedTotal)
 		followsMove := !o.movedAt.IsZero() && c.ReceivedAt.After(o.movedAt)
-		if c.ValidFrom.IsZero() && (followsVersion || !c.isCopy() && (!isFromTable || followsMove)) {
+		isVersion := ordertable.IsFromTable(c.id)
+		if c.ValidFrom.IsZero() && !c.isCopy() && (!isFromTable || followsMove) || followsVersion && !isVersion && !hasAnchor {
 			continue
 		}
-		followsVersion = followsVersion || ordertable.IsFromTable(c.id)
+		followsVersion = followsVersion || isVersion
 		if c.at = c.ValidFrom; c.at.IsZero() || c.at.Equal(c.OccurredAt) && c.at.After(sentAt) {
 			c.at = sentAt
 		}
