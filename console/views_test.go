@@ -200,6 +200,27 @@ func checkViewsAgree(t *testing.T, s shop) {
 	checkContains(t, normalizeText(text.String()), "a control mean of "+v.report.Metrics[1].Scale(v.report.Method).Value(v.report.Metrics[1].Results[0].Value))
 }
 
+func TestBreakdown_showsEachGroupInItsCurrency(t *testing.T) {
+	t.Parallel()
+	s := newShop(t)
+	s.startInOwnLayer(t, "world", experiment.Metric{Key: "sales", Kind: experiment.MetricSales, Event: "purchase"})
+	var events []experiment.Event
+	for _, treatment := range []string{"old", "new"} {
+		for i, id := range s.exposeUsers(t, "world", treatment, daysAgo(2), 60, 0) {
+			e, country := newPurchase(id, "first", daysAgo(1), 1200, "EUR"), "DE"
+			if i < 20 {
+				e.Currency, country = map[bool]string{true: "USD", false: "EUR"}[i > 0], "US"
+			}
+			e.Properties = map[string]experiment.Value{"country": experiment.StringValue(country)}
+			events = append(events, e)
+		}
+	}
+	s.importEvents(t, events...)
+	const path = "/console/experiments/world/breakdown?by=country"
+	checkContains(t, s.readPageText(path), "12.00 EUR", "11.40 USD")
+	checkContains(t, s.get(path+"&download=result.csv").Body.String(), ",11.40,USD,", ",0.60,EUR,")
+}
+
 func checkViewsWithFewUnits(t *testing.T, s shop) {
 	t.Helper()
 	for _, users := range []int{2, 5, 15} {

@@ -1,6 +1,7 @@
 package report_test
 
 import (
+	"math"
 	"strings"
 	"testing"
 	"time"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/internal/testkit"
+	"github.com/xpd-platform/xpd/report"
 	"github.com/xpd-platform/xpd/report/content"
 )
 
@@ -64,5 +66,32 @@ func TestReport_holdoutDoesNotBiasARunWithoutTraffic(t *testing.T) {
 		if edits := s.readCurrentReport().Edits; len(edits) != wantEdits {
 			t.Errorf("with the slots %v, the biasing edits are %+v", slots, edits)
 		}
+	}
+}
+
+// The weights change from 9:1 to 1:9, and the share of gold users changes at the same time. All users convert at 30 %.
+func TestReport_checksAndEstimatesConsiderThePeriods(t *testing.T) {
+	t.Parallel()
+	s := newStory(t, func(d *experiment.Definition) { d.FixedHorizon, d.Treatments[0].Weight = true, 9 })
+	for period, goldOfTen := range []int{2, 6} {
+		var events []experiment.Event
+		for i, treatment := range []string{"a", "b"} {
+			ids := s.exposeNewUnits(treatment, []int{900, 100}[(i+period)%2])
+			for j, id := range ids {
+				events = append(events, withTier(newEvent(id, "view", s.now()), map[bool]string{true: "gold", false: "basic"}[j%10 < goldOfTen]))
+			}
+			s.recordPurchases(s.now(), ids[:len(ids)*3/10]...)
+		}
+		s.importEvents(t, events...)
+		s.revise(func(d *experiment.Definition) { d.Treatments[0].Weight, d.Treatments[1].Weight = 1, 9 })
+	}
+	s.moveToState(experiment.StateStopped)
+	r := testkit.Must(s.ReportWith(t.Context(), "button", report.Settings{By: "tier", Outlook: true}))(t)
+	if r.Breakdown.IsUneven {
+		t.Error("the breakdown is called uneven, although the tiers are balanced within each period")
+	}
+	want := 2.8016 * math.Sqrt(0.3*0.7/(2/(1.0/900+1.0/100))) / 0.3
+	if got := r.Outlook.Detectable.Value; math.Abs(got/want-1) > 0.1 {
+		t.Errorf("the minimum detectable lift is %.3f, want about %.3f", got, want)
 	}
 }

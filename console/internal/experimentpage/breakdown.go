@@ -34,6 +34,7 @@ type breakdownPage struct {
 
 	Tabs, Suggestions []forms.Option // the dimensions that have a tab, and those that the form suggests
 	keptAttributes    []string
+	isDownload        bool // the rows are for the download of all metrics
 }
 
 // metricTab links to the same breakdown for another metric.
@@ -120,25 +121,25 @@ func (p *breakdownPage) fill(r content.Report, unit, metricKey string) {
 		Key: results.KeyOfMetric(overall), Name: overall.Metric, What: overall.Caption(unit), Problem: display.Sentence(overall.Problem),
 		Parts: cmp.Or(p.ByText(), "Since the exposure"), // also a released header of downloads
 	}
-	var parts []breakdownPart
-	for _, part := range partsOf(r) {
-		if i := slices.IndexFunc(part.metrics, func(m content.Metric) bool { return m.Metric == overall.Metric }); i >= 0 {
-			part.metrics = []content.Metric{inCurrency(part.metrics[i], overall.Currency)}
-			parts = append(parts, part)
-		}
-	}
+	parts := selectParts(r, overall, p.isDownload)
 	if parts == nil && overall.Problem == "" {
 		p.Metric.Problem = "This metric cannot be broken down by day, because it has its own window or is not a sum. Select another metric."
 	}
 	if len(overall.Others) > 0 {
-		p.Metric.Notes = []string{"This breakdown excludes sales in other currencies."}
+		p.Metric.What = strings.TrimSuffix(p.Metric.What, ", in "+overall.Currency)
+		p.Metric.Notes = []string{"Each group shows only the sales in its main currency. The download of all metrics has all currencies."}
 	}
 	scale := commonScale(r, overall, parts)
 	scale.Relative = scale.Relative && !p.Absolute
 	p.Metric.Absolute = !scale.Relative
 	var effects []figure.Effect
 	for _, part := range parts {
-		rows, partEffects := results.Rows(r, part.metrics[0], scale, unit)
+		partScale := scale
+		partScale.Currency = part.metrics[0].Currency
+		rows, partEffects := results.Rows(r, part.metrics[0], partScale, unit)
+		if partScale.Currency != scale.Currency && !scale.Relative { // Amounts in different currencies cannot share an axis.
+			clear(partEffects)
+		}
 		control := slices.IndexFunc(rows, func(r results.Row) bool { return r.Control })
 		for i := range rows {
 			rows[i].Part, rows[i].Order, rows[i].First = part.name, part.order, i == 0
@@ -156,12 +157,28 @@ func (p *breakdownPage) fill(r content.Report, unit, metricKey string) {
 	p.addFindings(r, overall)
 }
 
-// inCurrency returns the results of m in one currency. Unlike m.In, it keeps the rows of a group without sales in it.
-func inCurrency(m content.Metric, currency string) content.Metric {
-	converted := m.In(currency)
-	if len(converted.Results) > 0 {
-		return converted
+// selectParts returns the groups that have the metric overall, each with only that metric. With allCurrencies, a group is repeated for each of its currencies.
+func selectParts(r content.Report, overall content.Metric, allCurrencies bool) (parts []breakdownPart) {
+	for _, part := range partsOf(r) {
+		i := slices.IndexFunc(part.metrics, func(m content.Metric) bool { return m.Metric == overall.Metric })
+		if i < 0 {
+			continue
+		}
+		for j, m := range part.metrics[i].Currencies() {
+			if j == 0 || allCurrencies {
+				parts = append(parts, breakdownPart{part.name, part.order, []content.Metric{withDefaultCurrency(m, overall.Currency)}})
+			}
+		}
 	}
+	return parts
+}
+
+// withDefaultCurrency gives the results of a group without any sales a currency.
+func withDefaultCurrency(m content.Metric, currency string) content.Metric {
+	if m.Currency != "" || currency == "" {
+		return m
+	}
+	converted := m.In(currency)
 	for _, r := range m.Results {
 		empty := content.Result{Treatment: r.Treatment}
 		if m.DefinedAs == nil || m.DefinedAs.Per == "" { // a mean per order is undefined without orders
@@ -178,6 +195,7 @@ func inCurrency(m content.Metric, currency string) content.Metric {
 // cells returns the breakdowns of all metrics as one table, for a download. The argument unit is the unit type.
 func (p *breakdownPage) cells(r content.Report, unit string) [][]tables.Cell {
 	var combined results.Result
+	p.isDownload = true
 	for _, m := range r.Metrics {
 		p.fill(r, unit, results.KeyOfMetric(m))
 		combined.Metrics = append(combined.Metrics, p.Metric)

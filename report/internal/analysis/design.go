@@ -17,6 +17,8 @@ type Design struct {
 	analyses []content.Analysis               // analyses of a planned run
 	tests    map[*content.Comparison]testSpec // how each measured comparison was computed
 
+	segmentArms [][]Arm // the arms of each segment of a breakdown
+
 	isExploratory bool // the data cover a date range, so comparisons get intervals but no deciding p-value
 }
 

@@ -8,21 +8,27 @@ import (
 	"gonum.org/v1/gonum/stat/distuv"
 
 	"github.com/xpd-platform/xpd/experiment"
-	"github.com/xpd-platform/xpd/report/content"
 )
 
 // unevenLevel is the p-value below which the segments or the exclusions depend on the treatment.
 const unevenLevel = 0.001
 
-// isUneven reports whether the units' segments depend on their treatments.
-func isUneven(segments []content.Segment) bool {
-	table := make([][]float64, len(segments))
-	for i, s := range segments {
-		for _, t := range s.Treatments {
-			table[i] = append(table[i], float64(t.Exposed))
+// isUneven reports whether the units' segments depend on their treatments within the strata. bySegment has the arms of each segment.
+func isUneven(bySegment [][]Arm) bool {
+	if len(bySegment) == 0 {
+		return false
+	}
+	tables := make([][][]float64, len(bySegment[0][0].unitsByStratum))
+	for stratum := range tables {
+		for _, arms := range bySegment {
+			var row []float64
+			for _, a := range arms {
+				row = append(row, float64(a.unitsByStratum[stratum]))
+			}
+			tables[stratum] = append(tables[stratum], row)
 		}
 	}
-	return testIndependence(table) < unevenLevel
+	return testIndependence(tables...) < unevenLevel
 }
 
 // hasUnevenConflicts reports whether the exclusion of the units with two treatments biases the comparisons. With uneven weights, a user's
@@ -52,8 +58,21 @@ func hasUnevenConflicts(treatments []experiment.Treatment, counts []Count) bool 
 	return canMatter && testIndependence([][]float64{kept, excluded}) < unevenLevel
 }
 
-// testIndependence returns the p-value of Pearson's chi-square test for a contingency table. It ignores empty rows and columns.
-func testIndependence(table [][]float64) float64 {
+// testIndependence returns the p-value of Pearson's chi-square test for the contingency tables of independent samples.
+func testIndependence(tables ...[][]float64) float64 {
+	var statistic, df float64
+	for _, table := range tables {
+		ownStatistic, ownDF := computeChiSquare(table)
+		statistic, df = statistic+ownStatistic, df+ownDF
+	}
+	if df == 0 {
+		return 1
+	}
+	return distuv.ChiSquared{K: df}.Survival(statistic)
+}
+
+// computeChiSquare returns the statistic of a contingency table and its degrees of freedom. It ignores empty rows and columns.
+func computeChiSquare(table [][]float64) (statistic, df float64) {
 	byRow, byColumn, total := map[int]float64{}, map[int]float64{}, 0.0
 	for i, row := range table {
 		for j, units := range row {
@@ -63,9 +82,8 @@ func testIndependence(table [][]float64) float64 {
 		}
 	}
 	if len(byRow) < 2 || len(byColumn) < 2 {
-		return 1
+		return 0, 0
 	}
-	statistic := 0.0
 	for i, row := range table {
 		for j, units := range row {
 			if expected := byRow[i] * byColumn[j] / total; expected > 0 {
@@ -73,5 +91,5 @@ func testIndependence(table [][]float64) float64 {
 			}
 		}
 	}
-	return distuv.ChiSquared{K: float64((len(byRow) - 1) * (len(byColumn) - 1))}.Survival(statistic)
+	return statistic, float64((len(byRow) - 1) * (len(byColumn) - 1))
 }

@@ -83,6 +83,7 @@ func (d *Design) measureSegments(ctx context.Context, s Source, property string,
 		return nil, err
 	}
 	out := make([]content.Segment, 0, len(segments))
+	d.segmentArms = nil
 	for _, f := range segments {
 		s := subsetSource{s.OfSegment(property, f), caps}
 		counts, err := s.Counts(ctx)
@@ -95,10 +96,11 @@ func (d *Design) measureSegments(ctx context.Context, s Source, property string,
 		} else if parts := strings.Split(next.Segment, ValueSeparator); strings.Contains(property, ",") {
 			next.Segment, next.Values = content.NameSegment(parts), parts
 		}
-		if next.Metrics, err = d.measureAll(ctx, s, d.arms(s.Strata(), counts)); err != nil {
+		arms := d.arms(s.Strata(), counts)
+		if next.Metrics, err = d.measureAll(ctx, s, arms); err != nil {
 			return nil, err
 		}
-		out = append(out, next)
+		out, d.segmentArms = append(out, next), append(d.segmentArms, arms)
 	}
 	return out, nil
 }
@@ -192,7 +194,7 @@ func (d *Design) evaluateSegments(r *content.Report) error {
 		}
 	}
 	if r.Breakdown != nil {
-		r.Breakdown.IsUneven = isUneven(r.Segments)
+		r.Breakdown.IsUneven = isUneven(d.segmentArms)
 	}
 	if len(r.Segments) > 0 && !d.isExploratory {
 		r.Differing = d.checkHeterogeneity(*r)

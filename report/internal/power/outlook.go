@@ -104,17 +104,21 @@ func estimatePower(e experiment.Experiment, r content.Report, m content.Metric, 
 		return
 	}
 	const maxGrowth = 100 // give no estimate if the run would have to grow by this factor or more
-	out.Seen = largestLift(m, control.Mean)
+	out.Seen = largestLift(e, m, control.Mean)
 	if needed, err := calc.unitsNeeded(control, out.Seen.Value, method); err == nil && needed < maxGrowth*units {
 		out.Needed = max(out.Units+1, int64(needed/analyzedShare))
 	}
 }
 
 // largestLift returns the lift of the treatment that is furthest from the control. In a stratified comparison, the lift is relative
-// to the control's value in the periods that both have in common. Otherwise it is relative to the argument control.
-func largestLift(m content.Metric, control float64) (largest figure.Number) {
-	for _, c := range m.Comparisons() {
-		base := control
+// to the control's value in the periods that both have in common. Otherwise it is relative to the argument control. A closed treatment
+// does not count, because it gets no more units.
+func largestLift(e experiment.Experiment, m content.Metric, control float64) (largest figure.Number) {
+	for _, result := range m.Results {
+		c, base := result.Comparison, control
+		if c == nil || slices.ContainsFunc(e.Treatments, func(t experiment.Treatment) bool { return t.Key == result.Treatment && t.Weight == 0 }) {
+			continue
+		}
 		if c.Stratified != nil {
 			base = c.Stratified.Control.Value
 		}
@@ -146,16 +150,23 @@ func calculatorFor(e experiment.Experiment, r content.Report, m content.Metric) 
 		}
 	}
 	control.Correlation, _ = measureCorrelation(&m)
-	if variance, isStratified := measureStratifiedVariance(r, m, calc.design.Shares); isStratified && !control.Converts {
-		control.Variance, control.Correlation = variance, 0
+	if smallest, variance := measureStratifiedVariance(r, m, calc.design.Shares); smallest != nil {
+		if shared := smallest.Comparison.Stratified.Control.Value; shared != 0 {
+			control.Mean = shared
+		}
+		if rate := (control.Mean + smallest.Shown().Value) / 2; !control.Converts {
+			control.Variance, control.Correlation = variance, 0
+		} else if variance > rate*(1-rate) { // The variance of a rate follows from the rate, so uneven splits count as a loss of units instead.
+			calc.fraction, control.Correlation = variance/(rate*(1-rate)), 0
+		}
 	}
 	calc.baselines = baselines{control}
 	return calc, units, ok && len(calc.design.Shares) > 1 && !m.Kind.Traits().Quantile
 }
 
-// measureStratifiedVariance returns the variance that gives a plain test the standard error of the smallest treatment's comparison, including any
-// adjustment. ok is false unless the comparison is stratified, and thus ignores the variance between the periods. groups has the control's units first.
-func measureStratifiedVariance(r content.Report, m content.Metric, groups []float64) (variance float64, ok bool) {
+// measureStratifiedVariance returns the smallest treatment, and the variance that gives a plain test the standard error of its comparison, including any
+// adjustment. smallest is nil unless the comparison is stratified, and thus ignores the variance between the periods. groups has the control's units first.
+func measureStratifiedVariance(r content.Report, m content.Metric, groups []float64) (smallest *content.Result, variance float64) {
 	for _, result := range m.Results {
 		c := result.Comparison
 		if c == nil || c.Stratified == nil || result.Units == 0 || float64(result.Units) != slices.Min(groups[1:]) {
@@ -167,7 +178,9 @@ func measureStratifiedVariance(r content.Report, m content.Metric, groups []floa
 		}
 		standardError := (interval.High - interval.Low) / (2 * math.Sqrt2 * math.Erfcinv(r.Alpha))
 		variance = standardError * standardError / (1/groups[0] + 1/float64(result.Units))
-		return variance, interval.Defined && variance > 0
+		if interval.Defined && variance > 0 {
+			return &result, variance
+		}
 	}
-	return 0, false
+	return nil, 0
 }

@@ -19,7 +19,7 @@ const maxDays = 366
 type calculator struct {
 	design          stats.Design // the design for a fixed-horizon test
 	baselines       baselines    // the metric's distribution in the control, by duration
-	fraction        float64      // the fraction of the design's sample size that suffices; below 1 for a factorial design
+	fraction        float64      // the fraction of the design's sample size that suffices; below 1 for a factorial design, and above 1 for uneven strata
 	tuned           int64        // the sample size to which the always-valid test is tuned
 	cumulativeUnits []int64      // cumulative number of distinct units at the end of each day
 }
