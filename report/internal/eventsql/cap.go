@@ -74,7 +74,7 @@ func (s Scope) Caps(ctx context.Context, m experiment.Metric, exposed int64) (an
 		share.SetString(strconv.FormatFloat(fraction, 'f', -1, 64))
 		position := `total - ` + q.Arg(exposed-1-int64(rank), "bigint")
 		low, high = valueAtSQL(position), valueAtSQL(position+` + 1`)
-		ranked = rankedSQL(`currency`, `SELECT currency, value FROM (` + unitsSQL(q, s, m) + `) unit WHERE value > 0`)
+		ranked = rankedSQL(`currency`, `SELECT currency, value FROM (`+unitsSQL(q, s, m)+`) unit WHERE value > 0`)
 	}
 	rows, err := collect[struct{ Currency, Low, High string }](ctx, q, "compute the metric's quantile cap", `
 SELECT coalesce(currency, '') AS currency, `+low+`::text AS low, `+high+`::text AS high FROM (`+ranked+`) ranked GROUP BY currency`)

@@ -1,17 +1,17 @@
--- $3 = -24h0m0s, $4 = -24h0m0s, $5 = -2160h0m0s, $6 = 5m0s, $7 = -24h0m0s, $8 = 999.999ms, $9 = 5m0s, $10 = 1ms, $11 = 999.999ms, $12 = -24h0m0s, $13 = -2160h0m0s, $14 = -24h0m0s, $15 = -336h0m0s, $16 = visit, $17 = -2160h0m0s, $18 = -2160h0m0s, $19 = -24h0m0s, $21 = -336h0m0s
+-- $3 = -24h0m0s, $4 = -24h0m0s, $5 = -2160h0m0s, $6 = 5m0s, $7 = -24h0m0s, $8 = 999.999ms, $9 = 5m0s, $10 = 1ms, $11 = 999.999ms, $12 = 5m0s, $13 = -24h0m0s, $14 = -2160h0m0s, $15 = -24h0m0s, $16 = -336h0m0s, $17 = visit, $18 = -2160h0m0s, $19 = -2160h0m0s, $20 = -24h0m0s, $22 = -336h0m0s
 SELECT treatment AS cell, width_bucket(greatest(exposed, exposed), $2::timestamptz[]) AS period, concat_ws(',', sum(z0), sum(z1), sum(z2), sum(z3), sum(z4), sum(z5), sum(z6), sum(z0 * z0), sum(z0 * z1), sum(z0 * z2), sum(z0 * z3), sum(z0 * z4), sum(z0 * z5), sum(z0 * z6), sum(z1 * z1), sum(z1 * z2), sum(z1 * z3), sum(z1 * z4), sum(z1 * z5), sum(z1 * z6), sum(z2 * z2), sum(z2 * z3), sum(z2 * z4), sum(z2 * z5), sum(z2 * z6), sum(z3 * z3), sum(z3 * z4), sum(z3 * z5), sum(z3 * z6), sum(z4 * z4), sum(z4 * z5), sum(z4 * z6), sum(z5 * z5), sum(z5 * z6), sum(z6 * z6)) AS moments
 FROM (SELECT unit_key, treatment, exposed, least(recent, 2000000000)::bigint AS z0, least(events, 1)::bigint AS z1, least(events, 2000000000)::bigint AS z2, floor(sqrt(least(events, 2000000000) * 10000))::bigint AS z3, least(greatest(amount, -2000000000), 2000000000)::bigint AS z4, floor(sqrt(greatest(least(greatest(amount, -2000000000), 2000000000), 0) * 100))::bigint AS z5, least(denominators, 2000000000)::bigint AS z6 FROM (
     SELECT unit_key, treatment, exposed, max(events) AS events, sum(amount)::bigint AS amount, max(recent) AS recent, max(denominators) AS denominators
     FROM (
       SELECT *, 0 AS denominators FROM (
         SELECT unit_key, treatment, exposed, count(*) FILTER (WHERE is_counted) AS events, least(greatest(sum(amount), -9e15), 9e15)::bigint AS amount,
-          count(*) FILTER (WHERE is_counted AND occurred_at >= exposed + $15::interval) AS recent
+          count(*) FILTER (WHERE is_counted AND occurred_at >= exposed + $16::interval) AS recent
         FROM (
           SELECT unit_key, treatment, exposed, placed_at AS occurred_at, stands AND NOT cancelled AS is_counted,
             CASE WHEN is_void THEN 0 ELSE items_total - coalesce(discounts, 0) END AS amount
           FROM (
-            SELECT *, CASE WHEN is_late OR placed_at > exposed + $12::interval THEN 'after' WHEN out_of_range THEN 'out of range'
-              WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < exposed + $13::interval THEN 'outside' WHEN placed_at >= exposed + $14::interval THEN 'outside'
+            SELECT *, CASE WHEN is_late OR placed_at > exposed + $13::interval THEN 'after' WHEN out_of_range THEN 'out of range'
+              WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < exposed + $14::interval THEN 'outside' WHEN placed_at >= exposed + $15::interval THEN 'outside'
               WHEN overruled OR NOT (stands OR comes_off) THEN 'corrected' ELSE 'counts' END AS fate,
               stands AND is_void AS cancelled
             FROM (
@@ -37,7 +37,8 @@ FROM (SELECT unit_key, treatment, exposed, least(recent, 2000000000)::bigint AS 
                     FROM (
                       SELECT *, (sender > min(coalesce(sender, 1)) FILTER (WHERE items_total >= 0) OVER whole) IS TRUE AS distrusted,
                         (items_total >= 0 AND sequence_at < max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole
-                          OR items_total > 0 AND occurred_at + $11::interval < max(greatest(valid_from, sequence_at)) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole AND is_unstamped AND valid_from IS NULL AND (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0')) IS TRUE AS superseded,
+                          OR items_total > 0 AND occurred_at + $11::interval < max(greatest(valid_from, sequence_at)) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole AND is_unstamped AND valid_from IS NULL AND (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0')
+                          OR items_total > 0 AND valid_from IS NULL AND NOT (is_unstamped AND NOT (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0') AND NOT (substr(id::text, 15, 1) = '5' AND substr(id::text, 20, 1) = '1')) AND sequence_at <= max(CASE WHEN is_unstamped THEN valid_from ELSE sequence_at END) FILTER (WHERE items_total > 0 AND (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole + $12::interval) IS TRUE AS superseded,
                         sequence_at = min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole AS sent_first,
                         sequence_at = coalesce(max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole,
                           min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole) AS came_first
@@ -67,12 +68,12 @@ FROM (SELECT unit_key, treatment, exposed, least(recent, 2000000000)::bigint AS 
       UNION ALL
       SELECT unit_key, treatment, exposed, 0, 0, 0, events FROM (
         SELECT unit_key, treatment, exposed, count(*) FILTER (WHERE is_counted) AS events, least(greatest(sum(amount), -9e15), 9e15)::bigint AS amount,
-          count(*) FILTER (WHERE is_counted AND occurred_at >= exposed + $21::interval) AS recent
+          count(*) FILTER (WHERE is_counted AND occurred_at >= exposed + $22::interval) AS recent
         FROM (
           SELECT unit_key, treatment, exposed, occurred_at, true AS is_counted, floor(least(greatest(coalesce(value, 0), -20000000), 20000000) * 100)::bigint AS amount
           FROM (
-            SELECT *, CASE WHEN late THEN 'after' WHEN occurred_at < exposed + $18::interval THEN 'outside' WHEN occurred_at >= exposed + $19::interval THEN 'outside' ELSE 'counts' END AS timing,
-              (abs(coalesce(value, 0)) > 1e+19) AS too_large, width_bucket(greatest(exposed, occurred_at), $20::timestamptz[]) AS period
+            SELECT *, CASE WHEN late THEN 'after' WHEN occurred_at < exposed + $19::interval THEN 'outside' WHEN occurred_at >= exposed + $20::interval THEN 'outside' ELSE 'counts' END AS timing,
+              (abs(coalesce(value, 0)) > 1e+19) AS too_large, width_bucket(greatest(exposed, occurred_at), $21::timestamptz[]) AS period
             FROM (
               SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.value, e.value::text::numeric AS digits, 0 AS scale
               FROM event e JOIN (
@@ -84,14 +85,14 @@ FROM (SELECT unit_key, treatment, exposed, least(recent, 2000000000)::bigint AS 
                     LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
                     WHERE a.run_id = $1) s) a
                 WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
-              WHERE e.type = $16::text AND e.occurred_at >= a.exposed + $17::interval) seen) timed WHERE timing = 'counts') earlier
+              WHERE e.type = $17::text AND e.occurred_at >= a.exposed + $18::interval) seen) timed WHERE timing = 'counts') earlier
         GROUP BY unit_key, treatment, exposed) other
     ) together
     GROUP BY unit_key, treatment, exposed) totals) history
 WHERE true
 GROUP BY 1, 2;
 
--- $3 = 5m0s, $4 = 999.999ms, $5 = -1m0s, $6 = visit, $7 = -336h0m0s, $8 = -1m0s, $10 = -24h0m0s, $11 = -24h0m0s, $12 = -2160h0m0s, $13 = 5m0s, $14 = -24h0m0s, $15 = 999.999ms, $16 = 5m0s, $17 = 1ms, $18 = 999.999ms, $19 = -24h0m0s, $20 = -2160h0m0s, $21 = -24h0m0s, $22 = -336h0m0s, $23 = visit, $24 = -2160h0m0s, $25 = -2160h0m0s, $26 = -24h0m0s, $28 = -336h0m0s
+-- $3 = 5m0s, $4 = 999.999ms, $5 = 5m0s, $6 = -1m0s, $7 = visit, $8 = -336h0m0s, $9 = -1m0s, $11 = -24h0m0s, $12 = -24h0m0s, $13 = -2160h0m0s, $14 = 5m0s, $15 = -24h0m0s, $16 = 999.999ms, $17 = 5m0s, $18 = 1ms, $19 = 999.999ms, $20 = 5m0s, $21 = -24h0m0s, $22 = -2160h0m0s, $23 = -24h0m0s, $24 = -336h0m0s, $25 = visit, $26 = -2160h0m0s, $27 = -2160h0m0s, $28 = -24h0m0s, $30 = -336h0m0s
 SELECT period, sign, treatment AS cell, currency, coalesce(sum(counted), 0)::bigint AS counted, count(*) FILTER (WHERE acted) AS converted,
   coalesce(sum(amount), 0)::text AS sum, coalesce(sum(amount * amount), 0)::text AS squares, count(*) FILTER (WHERE is_capped) AS capped,
   coalesce(sum(volume), 0)::text AS exact_volume, coalesce(sum(unsigned), 0)::text AS exact_unsigned,
@@ -124,7 +125,7 @@ FROM (
                   CASE WHEN is_void THEN 0 ELSE items_total::numeric - coalesce(discounts, 0) END AS value, abs(CASE WHEN is_void THEN 0 ELSE items_total::numeric - coalesce(discounts, 0) END) AS magnitude, scale
                 FROM (
                   SELECT *, CASE WHEN is_late OR false THEN 'after' WHEN out_of_range THEN 'out of range'
-                    WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < exposed + $5::interval THEN 'before'
+                    WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < exposed + $6::interval THEN 'before'
                     WHEN overruled OR NOT (stands OR comes_off) THEN 'corrected' ELSE 'counts' END AS fate,
                     stands AND is_void AS cancelled
                   FROM (
@@ -150,7 +151,8 @@ FROM (
                           FROM (
                             SELECT *, (sender > min(coalesce(sender, 1)) FILTER (WHERE items_total >= 0) OVER whole) IS TRUE AS distrusted,
                               (items_total >= 0 AND sequence_at < max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole
-                                OR items_total > 0 AND occurred_at + $4::interval < max(greatest(valid_from, sequence_at)) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole AND is_unstamped AND valid_from IS NULL AND (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0')) IS TRUE AS superseded,
+                                OR items_total > 0 AND occurred_at + $4::interval < max(greatest(valid_from, sequence_at)) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole AND is_unstamped AND valid_from IS NULL AND (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0')
+                                OR items_total > 0 AND valid_from IS NULL AND NOT (is_unstamped AND NOT (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0') AND NOT (substr(id::text, 15, 1) = '5' AND substr(id::text, 20, 1) = '1')) AND sequence_at <= max(CASE WHEN is_unstamped THEN valid_from ELSE sequence_at END) FILTER (WHERE items_total > 0 AND (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole + $5::interval) IS TRUE AS superseded,
                               sequence_at = min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole AS sent_first,
                               sequence_at = coalesce(max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole,
                                 min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole) AS came_first
@@ -180,8 +182,8 @@ FROM (
                       SELECT unit_key, treatment, timing, too_large, unsigned, period, scale,
                         count(*)::integer AS events, count(value)::integer AS valued, sum(digits) AS digits, sum(abs(digits)) AS magnitude
                       FROM (
-                        SELECT *, CASE WHEN late THEN 'after' WHEN occurred_at < exposed + $8::interval THEN 'before' ELSE 'counts' END AS timing,
-                          (abs(coalesce(value, 0)) > 1e+19) AS too_large, width_bucket(greatest(exposed, occurred_at), $9::timestamptz[]) AS period
+                        SELECT *, CASE WHEN late THEN 'after' WHEN occurred_at < exposed + $9::interval THEN 'before' ELSE 'counts' END AS timing,
+                          (abs(coalesce(value, 0)) > 1e+19) AS too_large, width_bucket(greatest(exposed, occurred_at), $10::timestamptz[]) AS period
                         FROM (
                           SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.value, e.value::text::numeric AS digits, 0 AS scale
                           FROM event e JOIN (
@@ -193,7 +195,7 @@ FROM (
                                 LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
                                 WHERE a.run_id = $1) s) a
                             WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
-                          WHERE e.type = $6::text AND e.occurred_at >= a.exposed + $7::interval) seen) timed
+                          WHERE e.type = $7::text AND e.occurred_at >= a.exposed + $8::interval) seen) timed
                       GROUP BY unit_key, treatment, timing, too_large, unsigned, period, scale) grouped) judged) other WHERE fate = 'counts')
               SELECT * FROM act
               UNION ALL
@@ -210,25 +212,25 @@ FROM (
           FROM (
             SELECT *, 0 AS denominators FROM (
               SELECT unit_key, treatment, exposed, count(*) FILTER (WHERE is_counted) AS events, least(greatest(sum(amount), -9e15), 9e15)::bigint AS amount,
-                count(*) FILTER (WHERE is_counted AND occurred_at >= exposed + $22::interval) AS recent
+                count(*) FILTER (WHERE is_counted AND occurred_at >= exposed + $24::interval) AS recent
               FROM (
                 SELECT unit_key, treatment, exposed, placed_at AS occurred_at, stands AND NOT cancelled AS is_counted,
                   CASE WHEN is_void THEN 0 ELSE items_total - coalesce(discounts, 0) END AS amount
                 FROM (
-                  SELECT *, CASE WHEN is_late OR placed_at > exposed + $19::interval THEN 'after' WHEN out_of_range THEN 'out of range'
-                    WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < exposed + $20::interval THEN 'outside' WHEN placed_at >= exposed + $21::interval THEN 'outside'
+                  SELECT *, CASE WHEN is_late OR placed_at > exposed + $21::interval THEN 'after' WHEN out_of_range THEN 'out of range'
+                    WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < exposed + $22::interval THEN 'outside' WHEN placed_at >= exposed + $23::interval THEN 'outside'
                     WHEN overruled OR NOT (stands OR comes_off) THEN 'corrected' ELSE 'counts' END AS fate,
                     stands AND is_void AS cancelled
                   FROM (
                     SELECT *, items_total < 0 AND NOT overruled AND bool_or(stands AND items_total = 0) OVER whole IS NOT TRUE AS comes_off,
                       bool_or(stands AND (items_total = 0 AND (purchases > 1 OR (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OR refunds + items_total <= greatest(0, refunded_discounts + coalesce(discounts, 0)) AND refunds < 0)) OVER whole IS TRUE AS is_void
                     FROM (
-                      SELECT *, CASE WHEN first_at <= earliest + $13::interval THEN first_at
+                      SELECT *, CASE WHEN first_at <= earliest + $14::interval THEN first_at
                         ELSE coalesce(earliest, CASE WHEN order_id IS NULL THEN occurred_at END) END AS placed_at,
                         items_total >= 0 AND 1 = row_number() OVER (
                           PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late
                         ORDER BY overruled, items_total >= 0 DESC, items_total = 0 AND (occurred_at = latest OR sequence_at = last_sent) DESC,
-                          occurred_at >= latest - $13::interval DESC, sequence_at DESC, occurred_at DESC, id) AS stands
+                          occurred_at >= latest - $14::interval DESC, sequence_at DESC, occurred_at DESC, id) AS stands
                       FROM (
                         SELECT *, count(*) FILTER (WHERE came_first OR NOT overruled) OVER whole AS purchases,
                           sum(items_total) FILTER (WHERE items_total < 0 AND NOT overruled) OVER same_currency AS refunds,
@@ -242,15 +244,16 @@ FROM (
                           FROM (
                             SELECT *, (sender > min(coalesce(sender, 1)) FILTER (WHERE items_total >= 0) OVER whole) IS TRUE AS distrusted,
                               (items_total >= 0 AND sequence_at < max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole
-                                OR items_total > 0 AND occurred_at + $18::interval < max(greatest(valid_from, sequence_at)) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole AND is_unstamped AND valid_from IS NULL AND (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0')) IS TRUE AS superseded,
+                                OR items_total > 0 AND occurred_at + $19::interval < max(greatest(valid_from, sequence_at)) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole AND is_unstamped AND valid_from IS NULL AND (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0')
+                                OR items_total > 0 AND valid_from IS NULL AND NOT (is_unstamped AND NOT (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0') AND NOT (substr(id::text, 15, 1) = '5' AND substr(id::text, 20, 1) = '1')) AND sequence_at <= max(CASE WHEN is_unstamped THEN valid_from ELSE sequence_at END) FILTER (WHERE items_total > 0 AND (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole + $20::interval) IS TRUE AS superseded,
                               sequence_at = min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole AS sent_first,
                               sequence_at = coalesce(max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole,
                                 min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole) AS came_first
                             FROM (
-                              SELECT *, (late OR sequence_at > exposed + $14::interval AND valid_from IS NULL AND CASE WHEN items_total >= 0 THEN (sequence_at > min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER (alike ORDER BY occurred_at RANGE BETWEEN $15::interval PRECEDING AND $16::interval FOLLOWING) OR is_unstamped AND NOT (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0') AND NOT (substr(id::text, 15, 1) = '5' AND substr(id::text, 20, 1) = '1') AND sequence_at > min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE AND NOT (is_unstamped AND NOT (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0') AND NOT (substr(id::text, 15, 1) = '5' AND substr(id::text, 20, 1) = '1'))) OVER (alike ORDER BY occurred_at RANGE $16::interval PRECEDING)) IS TRUE AND sequence_at > min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER alike + $17::interval
-                                  ELSE (NOT is_unstamped OR (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0')) AND min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER (alike ORDER BY occurred_at RANGE BETWEEN $15::interval PRECEDING AND $15::interval FOLLOWING) IS NOT NULL AND (sequence_at > min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER alike + $17::interval OR sequence_at < min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER alike - $17::interval) END) IS TRUE AS is_late
+                              SELECT *, (late OR sequence_at > exposed + $15::interval AND valid_from IS NULL AND CASE WHEN items_total >= 0 THEN (sequence_at > min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER (alike ORDER BY occurred_at RANGE BETWEEN $16::interval PRECEDING AND $17::interval FOLLOWING) OR is_unstamped AND NOT (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0') AND NOT (substr(id::text, 15, 1) = '5' AND substr(id::text, 20, 1) = '1') AND sequence_at > min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE AND NOT (is_unstamped AND NOT (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0') AND NOT (substr(id::text, 15, 1) = '5' AND substr(id::text, 20, 1) = '1'))) OVER (alike ORDER BY occurred_at RANGE $17::interval PRECEDING)) IS TRUE AND sequence_at > min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER alike + $18::interval
+                                  ELSE (NOT is_unstamped OR (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0')) AND min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER (alike ORDER BY occurred_at RANGE BETWEEN $16::interval PRECEDING AND $16::interval FOLLOWING) IS NOT NULL AND (sequence_at > min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER alike + $18::interval OR sequence_at < min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER alike - $18::interval) END) IS TRUE AS is_late
                               FROM (SELECT *, (greatest(items_total, discounts, 0) > 100000000000000 OR least(items_total, discounts, 0) < -100000000000000) AS out_of_range FROM (
-                                  SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, coalesce(e.valid_from, e.occurred_at) > exposed + $11::interval AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.id, coalesce(e.created_at, e.received_at) AS sequence_at, e.created_at IS NULL AS is_unstamped, e.valid_from,
+                                  SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, coalesce(e.valid_from, e.occurred_at) > exposed + $12::interval AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.id, coalesce(e.created_at, e.received_at) AS sequence_at, e.created_at IS NULL AS is_unstamped, e.valid_from,
                                     e.items_total, e.discounts, e.currency, e.order_id, e.sender, e.value, e.value::text::numeric AS digits, 0 AS scale
                                   FROM event e JOIN (
                                     SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
@@ -261,7 +264,7 @@ FROM (
                                         LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
                                         WHERE a.run_id = $1) s) a
                                     WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
-                                  WHERE (e.type = 'purchase' OR e.type = '(moved purchase)' AND (e.valid_until > exposed + $10::interval)) AND e.occurred_at >= a.exposed + $12::interval) e) dated
+                                  WHERE (e.type = 'purchase' OR e.type = '(moved purchase)' AND (e.valid_until > exposed + $11::interval)) AND e.occurred_at >= a.exposed + $13::interval) e) dated
                               WINDOW alike AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, coalesce(sender, 1))) sent
                             WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)
                           ) marked) seen
@@ -272,12 +275,12 @@ FROM (
             UNION ALL
             SELECT unit_key, treatment, exposed, 0, 0, 0, events FROM (
               SELECT unit_key, treatment, exposed, count(*) FILTER (WHERE is_counted) AS events, least(greatest(sum(amount), -9e15), 9e15)::bigint AS amount,
-                count(*) FILTER (WHERE is_counted AND occurred_at >= exposed + $28::interval) AS recent
+                count(*) FILTER (WHERE is_counted AND occurred_at >= exposed + $30::interval) AS recent
               FROM (
                 SELECT unit_key, treatment, exposed, occurred_at, true AS is_counted, floor(least(greatest(coalesce(value, 0), -20000000), 20000000) * 100)::bigint AS amount
                 FROM (
-                  SELECT *, CASE WHEN late THEN 'after' WHEN occurred_at < exposed + $25::interval THEN 'outside' WHEN occurred_at >= exposed + $26::interval THEN 'outside' ELSE 'counts' END AS timing,
-                    (abs(coalesce(value, 0)) > 1e+19) AS too_large, width_bucket(greatest(exposed, occurred_at), $27::timestamptz[]) AS period
+                  SELECT *, CASE WHEN late THEN 'after' WHEN occurred_at < exposed + $27::interval THEN 'outside' WHEN occurred_at >= exposed + $28::interval THEN 'outside' ELSE 'counts' END AS timing,
+                    (abs(coalesce(value, 0)) > 1e+19) AS too_large, width_bucket(greatest(exposed, occurred_at), $29::timestamptz[]) AS period
                   FROM (
                     SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.value, e.value::text::numeric AS digits, 0 AS scale
                     FROM event e JOIN (
@@ -289,7 +292,7 @@ FROM (
                           LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
                           WHERE a.run_id = $1) s) a
                       WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
-                    WHERE e.type = $23::text AND e.occurred_at >= a.exposed + $24::interval) seen) timed WHERE timing = 'counts') earlier
+                    WHERE e.type = $25::text AND e.occurred_at >= a.exposed + $26::interval) seen) timed WHERE timing = 'counts') earlier
               GROUP BY unit_key, treatment, exposed) other
           ) together
           GROUP BY unit_key, treatment, exposed) totals) history ON history.unit_key = unit.unit_key

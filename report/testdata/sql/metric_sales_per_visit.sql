@@ -1,5 +1,5 @@
--- $2 = 5m0s, $3 = 999.999ms, $4 = -1m0s, $5 = visit, $6 = -336h0m0s, $7 = -1m0s
-SELECT coalesce(currency, '') AS currency, coalesce(min(value) FILTER (WHERE ceil($8::float8 * units) - (units - total) BETWEEN below + 1 AND upto), 0)::text AS low, coalesce(min(value) FILTER (WHERE ceil($8::float8 * units) - (units - total) BETWEEN below + 1 AND upto), 0)::text AS high FROM (
+-- $2 = 5m0s, $3 = 999.999ms, $4 = 5m0s, $5 = -1m0s, $6 = visit, $7 = -336h0m0s, $8 = -1m0s
+SELECT coalesce(currency, '') AS currency, coalesce(min(value) FILTER (WHERE ceil($9::float8 * units) - (units - total) BETWEEN below + 1 AND upto), 0)::text AS low, coalesce(min(value) FILTER (WHERE ceil($9::float8 * units) - (units - total) BETWEEN below + 1 AND upto), 0)::text AS high FROM (
   SELECT * FROM (
     SELECT currency, value, sum(count(*)) OVER ascending - count(*) AS below, sum(count(*)) OVER ascending AS upto,
       (sum(count(*)) OVER (PARTITION BY currency))::bigint AS total
@@ -23,7 +23,7 @@ SELECT coalesce(currency, '') AS currency, coalesce(min(value) FILTER (WHERE cei
               CASE WHEN is_void THEN 0 ELSE items_total::numeric - coalesce(discounts, 0) END AS value, abs(CASE WHEN is_void THEN 0 ELSE items_total::numeric - coalesce(discounts, 0) END) AS magnitude, scale
             FROM (
               SELECT *, CASE WHEN is_late OR false THEN 'after' WHEN out_of_range THEN 'out of range'
-                WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < exposed + $4::interval THEN 'before'
+                WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < exposed + $5::interval THEN 'before'
                 WHEN overruled OR NOT (stands OR comes_off) THEN 'corrected' ELSE 'counts' END AS fate,
                 stands AND is_void AS cancelled
               FROM (
@@ -49,7 +49,8 @@ SELECT coalesce(currency, '') AS currency, coalesce(min(value) FILTER (WHERE cei
                       FROM (
                         SELECT *, (sender > min(coalesce(sender, 1)) FILTER (WHERE items_total >= 0) OVER whole) IS TRUE AS distrusted,
                           (items_total >= 0 AND sequence_at < max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole
-                            OR items_total > 0 AND occurred_at + $3::interval < max(greatest(valid_from, sequence_at)) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole AND is_unstamped AND valid_from IS NULL AND (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0')) IS TRUE AS superseded,
+                            OR items_total > 0 AND occurred_at + $3::interval < max(greatest(valid_from, sequence_at)) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole AND is_unstamped AND valid_from IS NULL AND (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0')
+                            OR items_total > 0 AND valid_from IS NULL AND NOT (is_unstamped AND NOT (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0') AND NOT (substr(id::text, 15, 1) = '5' AND substr(id::text, 20, 1) = '1')) AND sequence_at <= max(CASE WHEN is_unstamped THEN valid_from ELSE sequence_at END) FILTER (WHERE items_total > 0 AND (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole + $4::interval) IS TRUE AS superseded,
                           sequence_at = min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole AS sent_first,
                           sequence_at = coalesce(max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole,
                             min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole) AS came_first
@@ -79,7 +80,7 @@ SELECT coalesce(currency, '') AS currency, coalesce(min(value) FILTER (WHERE cei
                   SELECT unit_key, treatment, timing, too_large, unsigned, period, scale,
                     count(*)::integer AS events, count(value)::integer AS valued, sum(digits) AS digits, sum(abs(digits)) AS magnitude
                   FROM (
-                    SELECT *, CASE WHEN late THEN 'after' WHEN occurred_at < exposed + $7::interval THEN 'before' ELSE 'counts' END AS timing,
+                    SELECT *, CASE WHEN late THEN 'after' WHEN occurred_at < exposed + $8::interval THEN 'before' ELSE 'counts' END AS timing,
                       (abs(coalesce(value, 0)) > 1e+19) AS too_large, 0 AS period
                     FROM (
                       SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.value, e.value::text::numeric AS digits, 0 AS scale
@@ -92,7 +93,7 @@ SELECT coalesce(currency, '') AS currency, coalesce(min(value) FILTER (WHERE cei
                             LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
                             WHERE a.run_id = $1) s) a
                         WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
-                      WHERE e.type = $5::text AND e.occurred_at >= a.exposed + $6::interval) seen) timed
+                      WHERE e.type = $6::text AND e.occurred_at >= a.exposed + $7::interval) seen) timed
                   GROUP BY unit_key, treatment, timing, too_large, unsigned, period, scale) grouped) judged) other WHERE fate = 'counts') act
           WHERE period IS NOT NULL
           GROUP BY unit_key, treatment, period, currency) unit) unit WHERE value > 0 AND pair > 0) unranked
@@ -118,7 +119,7 @@ SELECT coalesce(currency, '') AS currency, coalesce(min(value) FILTER (WHERE cei
             CASE WHEN is_void THEN 0 ELSE items_total::numeric - coalesce(discounts, 0) END AS value, abs(CASE WHEN is_void THEN 0 ELSE items_total::numeric - coalesce(discounts, 0) END) AS magnitude, scale
           FROM (
             SELECT *, CASE WHEN is_late OR false THEN 'after' WHEN out_of_range THEN 'out of range'
-              WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < exposed + $4::interval THEN 'before'
+              WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < exposed + $5::interval THEN 'before'
               WHEN overruled OR NOT (stands OR comes_off) THEN 'corrected' ELSE 'counts' END AS fate,
               stands AND is_void AS cancelled
             FROM (
@@ -144,7 +145,8 @@ SELECT coalesce(currency, '') AS currency, coalesce(min(value) FILTER (WHERE cei
                     FROM (
                       SELECT *, (sender > min(coalesce(sender, 1)) FILTER (WHERE items_total >= 0) OVER whole) IS TRUE AS distrusted,
                         (items_total >= 0 AND sequence_at < max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole
-                          OR items_total > 0 AND occurred_at + $3::interval < max(greatest(valid_from, sequence_at)) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole AND is_unstamped AND valid_from IS NULL AND (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0')) IS TRUE AS superseded,
+                          OR items_total > 0 AND occurred_at + $3::interval < max(greatest(valid_from, sequence_at)) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole AND is_unstamped AND valid_from IS NULL AND (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0')
+                          OR items_total > 0 AND valid_from IS NULL AND NOT (is_unstamped AND NOT (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0') AND NOT (substr(id::text, 15, 1) = '5' AND substr(id::text, 20, 1) = '1')) AND sequence_at <= max(CASE WHEN is_unstamped THEN valid_from ELSE sequence_at END) FILTER (WHERE items_total > 0 AND (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole + $4::interval) IS TRUE AS superseded,
                         sequence_at = min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole AS sent_first,
                         sequence_at = coalesce(max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole,
                           min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole) AS came_first
@@ -174,7 +176,7 @@ SELECT coalesce(currency, '') AS currency, coalesce(min(value) FILTER (WHERE cei
                 SELECT unit_key, treatment, timing, too_large, unsigned, period, scale,
                   count(*)::integer AS events, count(value)::integer AS valued, sum(digits) AS digits, sum(abs(digits)) AS magnitude
                 FROM (
-                  SELECT *, CASE WHEN late THEN 'after' WHEN occurred_at < exposed + $7::interval THEN 'before' ELSE 'counts' END AS timing,
+                  SELECT *, CASE WHEN late THEN 'after' WHEN occurred_at < exposed + $8::interval THEN 'before' ELSE 'counts' END AS timing,
                     (abs(coalesce(value, 0)) > 1e+19) AS too_large, 0 AS period
                   FROM (
                     SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.value, e.value::text::numeric AS digits, 0 AS scale
@@ -187,26 +189,26 @@ SELECT coalesce(currency, '') AS currency, coalesce(min(value) FILTER (WHERE cei
                           LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
                           WHERE a.run_id = $1) s) a
                       WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
-                    WHERE e.type = $5::text AND e.occurred_at >= a.exposed + $6::interval) seen) timed
+                    WHERE e.type = $6::text AND e.occurred_at >= a.exposed + $7::interval) seen) timed
                 GROUP BY unit_key, treatment, timing, too_large, unsigned, period, scale) grouped) judged) other WHERE fate = 'counts') act
         WHERE period IS NOT NULL
         GROUP BY unit_key, treatment, period, currency) unit) unit WHERE other > 0 GROUP BY currency) counted
   ON counted_in IS NULL OR counted_in = currency) ranked GROUP BY currency;
 
--- $2 = -24h0m0s, $3 = -24h0m0s, $4 = -2160h0m0s, $5 = 5m0s, $6 = -24h0m0s, $7 = 999.999ms, $8 = 5m0s, $9 = 1ms, $10 = 999.999ms, $11 = -24h0m0s, $12 = -2160h0m0s, $13 = -24h0m0s, $14 = -336h0m0s, $15 = visit, $16 = -2160h0m0s, $17 = -2160h0m0s, $18 = -24h0m0s, $19 = -336h0m0s
+-- $2 = -24h0m0s, $3 = -24h0m0s, $4 = -2160h0m0s, $5 = 5m0s, $6 = -24h0m0s, $7 = 999.999ms, $8 = 5m0s, $9 = 1ms, $10 = 999.999ms, $11 = 5m0s, $12 = -24h0m0s, $13 = -2160h0m0s, $14 = -24h0m0s, $15 = -336h0m0s, $16 = visit, $17 = -2160h0m0s, $18 = -2160h0m0s, $19 = -24h0m0s, $20 = -336h0m0s
 SELECT treatment AS cell, 0 AS period, concat_ws(',', sum(z0), sum(z1), sum(z2), sum(z3), sum(z4), sum(z5), sum(z6), sum(z0 * z0), sum(z0 * z1), sum(z0 * z2), sum(z0 * z3), sum(z0 * z4), sum(z0 * z5), sum(z0 * z6), sum(z1 * z1), sum(z1 * z2), sum(z1 * z3), sum(z1 * z4), sum(z1 * z5), sum(z1 * z6), sum(z2 * z2), sum(z2 * z3), sum(z2 * z4), sum(z2 * z5), sum(z2 * z6), sum(z3 * z3), sum(z3 * z4), sum(z3 * z5), sum(z3 * z6), sum(z4 * z4), sum(z4 * z5), sum(z4 * z6), sum(z5 * z5), sum(z5 * z6), sum(z6 * z6)) AS moments
 FROM (SELECT unit_key, treatment, exposed, least(recent, 2000000000)::bigint AS z0, least(events, 1)::bigint AS z1, least(events, 2000000000)::bigint AS z2, floor(sqrt(least(events, 2000000000) * 10000))::bigint AS z3, least(greatest(amount, -2000000000), 2000000000)::bigint AS z4, floor(sqrt(greatest(least(greatest(amount, -2000000000), 2000000000), 0) * 100))::bigint AS z5, least(denominators, 2000000000)::bigint AS z6 FROM (
     SELECT unit_key, treatment, exposed, max(events) AS events, sum(amount)::bigint AS amount, max(recent) AS recent, max(denominators) AS denominators
     FROM (
       SELECT *, 0 AS denominators FROM (
         SELECT unit_key, treatment, exposed, count(*) FILTER (WHERE is_counted) AS events, least(greatest(sum(amount), -9e15), 9e15)::bigint AS amount,
-          count(*) FILTER (WHERE is_counted AND occurred_at >= exposed + $14::interval) AS recent
+          count(*) FILTER (WHERE is_counted AND occurred_at >= exposed + $15::interval) AS recent
         FROM (
           SELECT unit_key, treatment, exposed, placed_at AS occurred_at, stands AND NOT cancelled AS is_counted,
             CASE WHEN is_void THEN 0 ELSE items_total - coalesce(discounts, 0) END AS amount
           FROM (
-            SELECT *, CASE WHEN is_late OR placed_at > exposed + $11::interval THEN 'after' WHEN out_of_range THEN 'out of range'
-              WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < exposed + $12::interval THEN 'outside' WHEN placed_at >= exposed + $13::interval THEN 'outside'
+            SELECT *, CASE WHEN is_late OR placed_at > exposed + $12::interval THEN 'after' WHEN out_of_range THEN 'out of range'
+              WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < exposed + $13::interval THEN 'outside' WHEN placed_at >= exposed + $14::interval THEN 'outside'
               WHEN overruled OR NOT (stands OR comes_off) THEN 'corrected' ELSE 'counts' END AS fate,
               stands AND is_void AS cancelled
             FROM (
@@ -232,7 +234,8 @@ FROM (SELECT unit_key, treatment, exposed, least(recent, 2000000000)::bigint AS 
                     FROM (
                       SELECT *, (sender > min(coalesce(sender, 1)) FILTER (WHERE items_total >= 0) OVER whole) IS TRUE AS distrusted,
                         (items_total >= 0 AND sequence_at < max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole
-                          OR items_total > 0 AND occurred_at + $10::interval < max(greatest(valid_from, sequence_at)) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole AND is_unstamped AND valid_from IS NULL AND (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0')) IS TRUE AS superseded,
+                          OR items_total > 0 AND occurred_at + $10::interval < max(greatest(valid_from, sequence_at)) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole AND is_unstamped AND valid_from IS NULL AND (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0')
+                          OR items_total > 0 AND valid_from IS NULL AND NOT (is_unstamped AND NOT (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0') AND NOT (substr(id::text, 15, 1) = '5' AND substr(id::text, 20, 1) = '1')) AND sequence_at <= max(CASE WHEN is_unstamped THEN valid_from ELSE sequence_at END) FILTER (WHERE items_total > 0 AND (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole + $11::interval) IS TRUE AS superseded,
                         sequence_at = min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole AS sent_first,
                         sequence_at = coalesce(max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole,
                           min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole) AS came_first
@@ -262,11 +265,11 @@ FROM (SELECT unit_key, treatment, exposed, least(recent, 2000000000)::bigint AS 
       UNION ALL
       SELECT unit_key, treatment, exposed, 0, 0, 0, events FROM (
         SELECT unit_key, treatment, exposed, count(*) FILTER (WHERE is_counted) AS events, least(greatest(sum(amount), -9e15), 9e15)::bigint AS amount,
-          count(*) FILTER (WHERE is_counted AND occurred_at >= exposed + $19::interval) AS recent
+          count(*) FILTER (WHERE is_counted AND occurred_at >= exposed + $20::interval) AS recent
         FROM (
           SELECT unit_key, treatment, exposed, occurred_at, true AS is_counted, floor(least(greatest(coalesce(value, 0), -20000000), 20000000) * 100)::bigint AS amount
           FROM (
-            SELECT *, CASE WHEN late THEN 'after' WHEN occurred_at < exposed + $17::interval THEN 'outside' WHEN occurred_at >= exposed + $18::interval THEN 'outside' ELSE 'counts' END AS timing,
+            SELECT *, CASE WHEN late THEN 'after' WHEN occurred_at < exposed + $18::interval THEN 'outside' WHEN occurred_at >= exposed + $19::interval THEN 'outside' ELSE 'counts' END AS timing,
               (abs(coalesce(value, 0)) > 1e+19) AS too_large, 0 AS period
             FROM (
               SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.value, e.value::text::numeric AS digits, 0 AS scale
@@ -279,14 +282,14 @@ FROM (SELECT unit_key, treatment, exposed, least(recent, 2000000000)::bigint AS 
                     LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
                     WHERE a.run_id = $1) s) a
                 WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
-              WHERE e.type = $15::text AND e.occurred_at >= a.exposed + $16::interval) seen) timed WHERE timing = 'counts') earlier
+              WHERE e.type = $16::text AND e.occurred_at >= a.exposed + $17::interval) seen) timed WHERE timing = 'counts') earlier
         GROUP BY unit_key, treatment, exposed) other
     ) together
     GROUP BY unit_key, treatment, exposed) totals) history
 WHERE true
 GROUP BY 1, 2;
 
--- $2 = 5m0s, $3 = 999.999ms, $4 = -1m0s, $5 = visit, $6 = -336h0m0s, $7 = -1m0s, $8 = -24h0m0s, $9 = -24h0m0s, $10 = -2160h0m0s, $11 = 5m0s, $12 = -24h0m0s, $13 = 999.999ms, $14 = 5m0s, $15 = 1ms, $16 = 999.999ms, $17 = -24h0m0s, $18 = -2160h0m0s, $19 = -24h0m0s, $20 = -336h0m0s, $21 = visit, $22 = -2160h0m0s, $23 = -2160h0m0s, $24 = -24h0m0s, $25 = -336h0m0s
+-- $2 = 5m0s, $3 = 999.999ms, $4 = 5m0s, $5 = -1m0s, $6 = visit, $7 = -336h0m0s, $8 = -1m0s, $9 = -24h0m0s, $10 = -24h0m0s, $11 = -2160h0m0s, $12 = 5m0s, $13 = -24h0m0s, $14 = 999.999ms, $15 = 5m0s, $16 = 1ms, $17 = 999.999ms, $18 = 5m0s, $19 = -24h0m0s, $20 = -2160h0m0s, $21 = -24h0m0s, $22 = -336h0m0s, $23 = visit, $24 = -2160h0m0s, $25 = -2160h0m0s, $26 = -24h0m0s, $27 = -336h0m0s
 SELECT period, treatment AS cell, currency, coalesce(sum(counted), 0)::bigint AS counted, count(*) FILTER (WHERE acted) AS converted,
   coalesce(sum(amount), 0)::text AS sum, coalesce(sum(amount * amount), 0)::text AS squares, count(*) FILTER (WHERE is_capped) AS capped,
   coalesce(sum(volume), 0)::text AS exact_volume, coalesce(sum(unsigned), 0)::text AS exact_unsigned,
@@ -322,7 +325,7 @@ FROM (
               CASE WHEN is_void THEN 0 ELSE items_total::numeric - coalesce(discounts, 0) END AS value, abs(CASE WHEN is_void THEN 0 ELSE items_total::numeric - coalesce(discounts, 0) END) AS magnitude, scale
             FROM (
               SELECT *, CASE WHEN is_late OR false THEN 'after' WHEN out_of_range THEN 'out of range'
-                WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < exposed + $4::interval THEN 'before'
+                WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < exposed + $5::interval THEN 'before'
                 WHEN overruled OR NOT (stands OR comes_off) THEN 'corrected' ELSE 'counts' END AS fate,
                 stands AND is_void AS cancelled
               FROM (
@@ -348,7 +351,8 @@ FROM (
                       FROM (
                         SELECT *, (sender > min(coalesce(sender, 1)) FILTER (WHERE items_total >= 0) OVER whole) IS TRUE AS distrusted,
                           (items_total >= 0 AND sequence_at < max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole
-                            OR items_total > 0 AND occurred_at + $3::interval < max(greatest(valid_from, sequence_at)) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole AND is_unstamped AND valid_from IS NULL AND (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0')) IS TRUE AS superseded,
+                            OR items_total > 0 AND occurred_at + $3::interval < max(greatest(valid_from, sequence_at)) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole AND is_unstamped AND valid_from IS NULL AND (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0')
+                            OR items_total > 0 AND valid_from IS NULL AND NOT (is_unstamped AND NOT (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0') AND NOT (substr(id::text, 15, 1) = '5' AND substr(id::text, 20, 1) = '1')) AND sequence_at <= max(CASE WHEN is_unstamped THEN valid_from ELSE sequence_at END) FILTER (WHERE items_total > 0 AND (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole + $4::interval) IS TRUE AS superseded,
                           sequence_at = min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole AS sent_first,
                           sequence_at = coalesce(max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole,
                             min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole) AS came_first
@@ -378,7 +382,7 @@ FROM (
                   SELECT unit_key, treatment, timing, too_large, unsigned, period, scale,
                     count(*)::integer AS events, count(value)::integer AS valued, sum(digits) AS digits, sum(abs(digits)) AS magnitude
                   FROM (
-                    SELECT *, CASE WHEN late THEN 'after' WHEN occurred_at < exposed + $7::interval THEN 'before' ELSE 'counts' END AS timing,
+                    SELECT *, CASE WHEN late THEN 'after' WHEN occurred_at < exposed + $8::interval THEN 'before' ELSE 'counts' END AS timing,
                       (abs(coalesce(value, 0)) > 1e+19) AS too_large, 0 AS period
                     FROM (
                       SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.value, e.value::text::numeric AS digits, 0 AS scale
@@ -391,7 +395,7 @@ FROM (
                             LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
                             WHERE a.run_id = $1) s) a
                         WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
-                      WHERE e.type = $5::text AND e.occurred_at >= a.exposed + $6::interval) seen) timed
+                      WHERE e.type = $6::text AND e.occurred_at >= a.exposed + $7::interval) seen) timed
                   GROUP BY unit_key, treatment, timing, too_large, unsigned, period, scale) grouped) judged) other WHERE fate = 'counts') act
           WHERE period IS NOT NULL
           GROUP BY unit_key, treatment, period, currency) unit) unit FULL JOIN (SELECT unit_key, treatment, exposed, least(recent, 2000000000)::bigint AS z0, least(events, 1)::bigint AS z1, least(events, 2000000000)::bigint AS z2, floor(sqrt(least(events, 2000000000) * 10000))::bigint AS z3, least(greatest(amount, -2000000000), 2000000000)::bigint AS z4, floor(sqrt(greatest(least(greatest(amount, -2000000000), 2000000000), 0) * 100))::bigint AS z5, least(denominators, 2000000000)::bigint AS z6 FROM (
@@ -399,25 +403,25 @@ FROM (
           FROM (
             SELECT *, 0 AS denominators FROM (
               SELECT unit_key, treatment, exposed, count(*) FILTER (WHERE is_counted) AS events, least(greatest(sum(amount), -9e15), 9e15)::bigint AS amount,
-                count(*) FILTER (WHERE is_counted AND occurred_at >= exposed + $20::interval) AS recent
+                count(*) FILTER (WHERE is_counted AND occurred_at >= exposed + $22::interval) AS recent
               FROM (
                 SELECT unit_key, treatment, exposed, placed_at AS occurred_at, stands AND NOT cancelled AS is_counted,
                   CASE WHEN is_void THEN 0 ELSE items_total - coalesce(discounts, 0) END AS amount
                 FROM (
-                  SELECT *, CASE WHEN is_late OR placed_at > exposed + $17::interval THEN 'after' WHEN out_of_range THEN 'out of range'
-                    WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < exposed + $18::interval THEN 'outside' WHEN placed_at >= exposed + $19::interval THEN 'outside'
+                  SELECT *, CASE WHEN is_late OR placed_at > exposed + $19::interval THEN 'after' WHEN out_of_range THEN 'out of range'
+                    WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < exposed + $20::interval THEN 'outside' WHEN placed_at >= exposed + $21::interval THEN 'outside'
                     WHEN overruled OR NOT (stands OR comes_off) THEN 'corrected' ELSE 'counts' END AS fate,
                     stands AND is_void AS cancelled
                   FROM (
                     SELECT *, items_total < 0 AND NOT overruled AND bool_or(stands AND items_total = 0) OVER whole IS NOT TRUE AS comes_off,
                       bool_or(stands AND (items_total = 0 AND (purchases > 1 OR (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OR refunds + items_total <= greatest(0, refunded_discounts + coalesce(discounts, 0)) AND refunds < 0)) OVER whole IS TRUE AS is_void
                     FROM (
-                      SELECT *, CASE WHEN first_at <= earliest + $11::interval THEN first_at
+                      SELECT *, CASE WHEN first_at <= earliest + $12::interval THEN first_at
                         ELSE coalesce(earliest, CASE WHEN order_id IS NULL THEN occurred_at END) END AS placed_at,
                         items_total >= 0 AND 1 = row_number() OVER (
                           PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late
                         ORDER BY overruled, items_total >= 0 DESC, items_total = 0 AND (occurred_at = latest OR sequence_at = last_sent) DESC,
-                          occurred_at >= latest - $11::interval DESC, sequence_at DESC, occurred_at DESC, id) AS stands
+                          occurred_at >= latest - $12::interval DESC, sequence_at DESC, occurred_at DESC, id) AS stands
                       FROM (
                         SELECT *, count(*) FILTER (WHERE came_first OR NOT overruled) OVER whole AS purchases,
                           sum(items_total) FILTER (WHERE items_total < 0 AND NOT overruled) OVER same_currency AS refunds,
@@ -431,15 +435,16 @@ FROM (
                           FROM (
                             SELECT *, (sender > min(coalesce(sender, 1)) FILTER (WHERE items_total >= 0) OVER whole) IS TRUE AS distrusted,
                               (items_total >= 0 AND sequence_at < max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole
-                                OR items_total > 0 AND occurred_at + $16::interval < max(greatest(valid_from, sequence_at)) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole AND is_unstamped AND valid_from IS NULL AND (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0')) IS TRUE AS superseded,
+                                OR items_total > 0 AND occurred_at + $17::interval < max(greatest(valid_from, sequence_at)) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole AND is_unstamped AND valid_from IS NULL AND (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0')
+                                OR items_total > 0 AND valid_from IS NULL AND NOT (is_unstamped AND NOT (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0') AND NOT (substr(id::text, 15, 1) = '5' AND substr(id::text, 20, 1) = '1')) AND sequence_at <= max(CASE WHEN is_unstamped THEN valid_from ELSE sequence_at END) FILTER (WHERE items_total > 0 AND (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole + $18::interval) IS TRUE AS superseded,
                               sequence_at = min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole AS sent_first,
                               sequence_at = coalesce(max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole,
                                 min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole) AS came_first
                             FROM (
-                              SELECT *, (late OR sequence_at > exposed + $12::interval AND valid_from IS NULL AND CASE WHEN items_total >= 0 THEN (sequence_at > min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER (alike ORDER BY occurred_at RANGE BETWEEN $13::interval PRECEDING AND $14::interval FOLLOWING) OR is_unstamped AND NOT (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0') AND NOT (substr(id::text, 15, 1) = '5' AND substr(id::text, 20, 1) = '1') AND sequence_at > min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE AND NOT (is_unstamped AND NOT (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0') AND NOT (substr(id::text, 15, 1) = '5' AND substr(id::text, 20, 1) = '1'))) OVER (alike ORDER BY occurred_at RANGE $14::interval PRECEDING)) IS TRUE AND sequence_at > min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER alike + $15::interval
-                                  ELSE (NOT is_unstamped OR (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0')) AND min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER (alike ORDER BY occurred_at RANGE BETWEEN $13::interval PRECEDING AND $13::interval FOLLOWING) IS NOT NULL AND (sequence_at > min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER alike + $15::interval OR sequence_at < min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER alike - $15::interval) END) IS TRUE AS is_late
+                              SELECT *, (late OR sequence_at > exposed + $13::interval AND valid_from IS NULL AND CASE WHEN items_total >= 0 THEN (sequence_at > min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER (alike ORDER BY occurred_at RANGE BETWEEN $14::interval PRECEDING AND $15::interval FOLLOWING) OR is_unstamped AND NOT (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0') AND NOT (substr(id::text, 15, 1) = '5' AND substr(id::text, 20, 1) = '1') AND sequence_at > min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE AND NOT (is_unstamped AND NOT (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0') AND NOT (substr(id::text, 15, 1) = '5' AND substr(id::text, 20, 1) = '1'))) OVER (alike ORDER BY occurred_at RANGE $15::interval PRECEDING)) IS TRUE AND sequence_at > min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER alike + $16::interval
+                                  ELSE (NOT is_unstamped OR (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0')) AND min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER (alike ORDER BY occurred_at RANGE BETWEEN $14::interval PRECEDING AND $14::interval FOLLOWING) IS NOT NULL AND (sequence_at > min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER alike + $16::interval OR sequence_at < min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER alike - $16::interval) END) IS TRUE AS is_late
                               FROM (SELECT *, (greatest(items_total, discounts, 0) > 100000000000000 OR least(items_total, discounts, 0) < -100000000000000) AS out_of_range FROM (
-                                  SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, coalesce(e.valid_from, e.occurred_at) > exposed + $9::interval AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.id, coalesce(e.created_at, e.received_at) AS sequence_at, e.created_at IS NULL AS is_unstamped, e.valid_from,
+                                  SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, coalesce(e.valid_from, e.occurred_at) > exposed + $10::interval AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.id, coalesce(e.created_at, e.received_at) AS sequence_at, e.created_at IS NULL AS is_unstamped, e.valid_from,
                                     e.items_total, e.discounts, e.currency, e.order_id, e.sender, e.value, e.value::text::numeric AS digits, 0 AS scale
                                   FROM event e JOIN (
                                     SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
@@ -450,7 +455,7 @@ FROM (
                                         LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
                                         WHERE a.run_id = $1) s) a
                                     WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
-                                  WHERE (e.type = 'purchase' OR e.type = '(moved purchase)' AND (e.valid_until > exposed + $8::interval)) AND e.occurred_at >= a.exposed + $10::interval) e) dated
+                                  WHERE (e.type = 'purchase' OR e.type = '(moved purchase)' AND (e.valid_until > exposed + $9::interval)) AND e.occurred_at >= a.exposed + $11::interval) e) dated
                               WINDOW alike AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, coalesce(sender, 1))) sent
                             WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)
                           ) marked) seen
@@ -461,11 +466,11 @@ FROM (
             UNION ALL
             SELECT unit_key, treatment, exposed, 0, 0, 0, events FROM (
               SELECT unit_key, treatment, exposed, count(*) FILTER (WHERE is_counted) AS events, least(greatest(sum(amount), -9e15), 9e15)::bigint AS amount,
-                count(*) FILTER (WHERE is_counted AND occurred_at >= exposed + $25::interval) AS recent
+                count(*) FILTER (WHERE is_counted AND occurred_at >= exposed + $27::interval) AS recent
               FROM (
                 SELECT unit_key, treatment, exposed, occurred_at, true AS is_counted, floor(least(greatest(coalesce(value, 0), -20000000), 20000000) * 100)::bigint AS amount
                 FROM (
-                  SELECT *, CASE WHEN late THEN 'after' WHEN occurred_at < exposed + $23::interval THEN 'outside' WHEN occurred_at >= exposed + $24::interval THEN 'outside' ELSE 'counts' END AS timing,
+                  SELECT *, CASE WHEN late THEN 'after' WHEN occurred_at < exposed + $25::interval THEN 'outside' WHEN occurred_at >= exposed + $26::interval THEN 'outside' ELSE 'counts' END AS timing,
                     (abs(coalesce(value, 0)) > 1e+19) AS too_large, 0 AS period
                   FROM (
                     SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.value, e.value::text::numeric AS digits, 0 AS scale
@@ -478,7 +483,7 @@ FROM (
                           LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
                           WHERE a.run_id = $1) s) a
                       WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
-                    WHERE e.type = $21::text AND e.occurred_at >= a.exposed + $22::interval) seen) timed WHERE timing = 'counts') earlier
+                    WHERE e.type = $23::text AND e.occurred_at >= a.exposed + $24::interval) seen) timed WHERE timing = 'counts') earlier
               GROUP BY unit_key, treatment, exposed) other
           ) together
           GROUP BY unit_key, treatment, exposed) totals) history ON history.unit_key = unit.unit_key
@@ -486,7 +491,7 @@ FROM (
 ) unit
 GROUP BY period, treatment, currency, is_capped;
 
--- $2 = 5m0s, $3 = 999.999ms, $4 = 5m0s, $5 = 1ms, $6 = 999.999ms, $7 = -336h0m0s, $8 = -1m0s, $9 = visit, $10 = -336h0m0s, $11 = -336h0m0s, $12 = -1m0s
+-- $2 = 5m0s, $3 = 999.999ms, $4 = 5m0s, $5 = 1ms, $6 = 999.999ms, $7 = 5m0s, $8 = -336h0m0s, $9 = -1m0s, $10 = visit, $11 = -336h0m0s, $12 = -336h0m0s, $13 = -1m0s
 SELECT period, treatment AS cell, currency, coalesce(sum(counted), 0)::bigint AS counted, count(*) FILTER (WHERE acted) AS converted,
   coalesce(sum(amount), 0)::text AS sum, coalesce(sum(amount * amount), 0)::text AS squares, count(*) FILTER (WHERE is_capped) AS capped,
   coalesce(sum(volume), 0)::text AS exact_volume, coalesce(sum(unsigned), 0)::text AS exact_unsigned,
@@ -518,7 +523,7 @@ FROM (
             CASE WHEN is_void THEN 0 ELSE items_total::numeric - coalesce(discounts, 0) END AS value, abs(CASE WHEN is_void THEN 0 ELSE items_total::numeric - coalesce(discounts, 0) END) AS magnitude, scale
           FROM (
             SELECT *, CASE WHEN is_late OR placed_at > exposed THEN 'after' WHEN out_of_range THEN 'out of range'
-              WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < exposed + $7::interval THEN 'before' WHEN placed_at >= exposed + $8::interval THEN 'outside'
+              WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < exposed + $8::interval THEN 'before' WHEN placed_at >= exposed + $9::interval THEN 'outside'
               WHEN overruled OR NOT (stands OR comes_off) THEN 'corrected' ELSE 'counts' END AS fate,
               stands AND is_void AS cancelled
             FROM (
@@ -544,7 +549,8 @@ FROM (
                     FROM (
                       SELECT *, (sender > min(coalesce(sender, 1)) FILTER (WHERE items_total >= 0) OVER whole) IS TRUE AS distrusted,
                         (items_total >= 0 AND sequence_at < max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole
-                          OR items_total > 0 AND occurred_at + $6::interval < max(greatest(valid_from, sequence_at)) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole AND is_unstamped AND valid_from IS NULL AND (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0')) IS TRUE AS superseded,
+                          OR items_total > 0 AND occurred_at + $6::interval < max(greatest(valid_from, sequence_at)) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole AND is_unstamped AND valid_from IS NULL AND (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0')
+                          OR items_total > 0 AND valid_from IS NULL AND NOT (is_unstamped AND NOT (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0') AND NOT (substr(id::text, 15, 1) = '5' AND substr(id::text, 20, 1) = '1')) AND sequence_at <= max(CASE WHEN is_unstamped THEN valid_from ELSE sequence_at END) FILTER (WHERE items_total > 0 AND (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole + $7::interval) IS TRUE AS superseded,
                         sequence_at = min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole AS sent_first,
                         sequence_at = coalesce(max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole,
                           min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole) AS came_first
@@ -578,7 +584,7 @@ FROM (
                 SELECT unit_key, treatment, timing, too_large, unsigned, period, scale,
                   count(*)::integer AS events, count(value)::integer AS valued, sum(digits) AS digits, sum(abs(digits)) AS magnitude
                 FROM (
-                  SELECT *, CASE WHEN late THEN 'after' WHEN occurred_at < exposed + $11::interval THEN 'before' WHEN occurred_at >= exposed + $12::interval THEN 'outside' ELSE 'counts' END AS timing,
+                  SELECT *, CASE WHEN late THEN 'after' WHEN occurred_at < exposed + $12::interval THEN 'before' WHEN occurred_at >= exposed + $13::interval THEN 'outside' ELSE 'counts' END AS timing,
                     (abs(coalesce(value, 0)) > 1e+19) AS too_large, 0 AS period
                   FROM (
                     SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.value, e.value::text::numeric AS digits, 0 AS scale
@@ -591,7 +597,7 @@ FROM (
                           LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
                           WHERE a.run_id = $1) s) a
                       WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
-                    WHERE e.type = $9::text AND e.occurred_at >= a.exposed + $10::interval) seen) timed
+                    WHERE e.type = $10::text AND e.occurred_at >= a.exposed + $11::interval) seen) timed
                 GROUP BY unit_key, treatment, timing, too_large, unsigned, period, scale) grouped) judged) other WHERE fate = 'counts') act
         WHERE period IS NOT NULL
         GROUP BY unit_key, treatment, period, currency) unit) unit) unit

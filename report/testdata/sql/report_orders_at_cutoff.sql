@@ -36,20 +36,20 @@ SELECT count(*) AS orders FROM (
     WHERE (e.type = 'purchase' OR e.type = '(moved purchase)' AND (e.valid_until > exposed + $4::interval OR e.valid_until > $5::timestamptz)) AND (e.valid_from > $5::timestamptz) IS NOT TRUE AND e.occurred_at >= a.exposed + $9::interval AND e.received_at <= $10::timestamptz) purchase
   WHERE NOT late AND items_total >= 0 AND occurred_at >= exposed + $11::interval AND occurred_at < exposed + $12::interval) totals WHERE is_unknown;
 
--- $4 = -24h0m0s, $8 = -24h0m0s, $9 = -2160h0m0s, $11 = 5m0s, $12 = -24h0m0s, $13 = 999.999ms, $14 = 5m0s, $15 = 1ms, $16 = 999.999ms, $17 = -24h0m0s, $18 = -2160h0m0s, $19 = -24h0m0s, $20 = -336h0m0s, $21 = visit, $25 = -2160h0m0s, $29 = -2160h0m0s, $30 = -24h0m0s, $31 = -336h0m0s
+-- $4 = -24h0m0s, $8 = -24h0m0s, $9 = -2160h0m0s, $11 = 5m0s, $12 = -24h0m0s, $13 = 999.999ms, $14 = 5m0s, $15 = 1ms, $16 = 999.999ms, $17 = 5m0s, $18 = -24h0m0s, $19 = -2160h0m0s, $20 = -24h0m0s, $21 = -336h0m0s, $22 = visit, $26 = -2160h0m0s, $30 = -2160h0m0s, $31 = -24h0m0s, $32 = -336h0m0s
 SELECT treatment AS cell, 0 AS period, concat_ws(',', sum(z0), sum(z1), sum(z2), sum(z3), sum(z4), sum(z5), sum(z6), sum(z0 * z0), sum(z0 * z1), sum(z0 * z2), sum(z0 * z3), sum(z0 * z4), sum(z0 * z5), sum(z0 * z6), sum(z1 * z1), sum(z1 * z2), sum(z1 * z3), sum(z1 * z4), sum(z1 * z5), sum(z1 * z6), sum(z2 * z2), sum(z2 * z3), sum(z2 * z4), sum(z2 * z5), sum(z2 * z6), sum(z3 * z3), sum(z3 * z4), sum(z3 * z5), sum(z3 * z6), sum(z4 * z4), sum(z4 * z5), sum(z4 * z6), sum(z5 * z5), sum(z5 * z6), sum(z6 * z6)) AS moments
 FROM (SELECT unit_key, treatment, exposed, least(recent, 2000000000)::bigint AS z0, least(events, 1)::bigint AS z1, least(events, 2000000000)::bigint AS z2, floor(sqrt(least(events, 2000000000) * 10000))::bigint AS z3, least(greatest(amount, -2000000000), 2000000000)::bigint AS z4, floor(sqrt(greatest(least(greatest(amount, -2000000000), 2000000000), 0) * 100))::bigint AS z5, least(denominators, 2000000000)::bigint AS z6 FROM (
     SELECT unit_key, treatment, exposed, max(events) AS events, sum(amount)::bigint AS amount, max(recent) AS recent, max(denominators) AS denominators
     FROM (
       SELECT *, 0 AS denominators FROM (
         SELECT unit_key, treatment, exposed, count(*) FILTER (WHERE is_counted) AS events, least(greatest(sum(amount), -9e15), 9e15)::bigint AS amount,
-          count(*) FILTER (WHERE is_counted AND occurred_at >= exposed + $20::interval) AS recent
+          count(*) FILTER (WHERE is_counted AND occurred_at >= exposed + $21::interval) AS recent
         FROM (
           SELECT unit_key, treatment, exposed, placed_at AS occurred_at, stands AND NOT cancelled AS is_counted,
             CASE WHEN is_void THEN 0 ELSE items_total - coalesce(discounts, 0) END AS amount
           FROM (
-            SELECT *, CASE WHEN is_late OR placed_at > exposed + $17::interval THEN 'after' WHEN out_of_range THEN 'out of range'
-              WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < exposed + $18::interval THEN 'outside' WHEN placed_at >= exposed + $19::interval THEN 'outside'
+            SELECT *, CASE WHEN is_late OR placed_at > exposed + $18::interval THEN 'after' WHEN out_of_range THEN 'out of range'
+              WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < exposed + $19::interval THEN 'outside' WHEN placed_at >= exposed + $20::interval THEN 'outside'
               WHEN overruled OR NOT (stands OR comes_off) THEN 'corrected' ELSE 'counts' END AS fate,
               stands AND is_void AS cancelled
             FROM (SELECT *
@@ -79,7 +79,8 @@ FROM (SELECT unit_key, treatment, exposed, least(recent, 2000000000)::bigint AS 
                         FROM (
                           SELECT *, (sender > min(coalesce(sender, 1)) FILTER (WHERE items_total >= 0) OVER whole) IS TRUE AS distrusted,
                             (items_total >= 0 AND sequence_at < max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole
-                              OR items_total > 0 AND occurred_at + $16::interval < max(greatest(valid_from, sequence_at)) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole AND is_unstamped AND valid_from IS NULL AND (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0')) IS TRUE AS superseded,
+                              OR items_total > 0 AND occurred_at + $16::interval < max(greatest(valid_from, sequence_at)) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole AND is_unstamped AND valid_from IS NULL AND (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0')
+                              OR items_total > 0 AND valid_from IS NULL AND NOT (is_unstamped AND NOT (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0') AND NOT (substr(id::text, 15, 1) = '5' AND substr(id::text, 20, 1) = '1')) AND sequence_at <= max(CASE WHEN is_unstamped THEN valid_from ELSE sequence_at END) FILTER (WHERE items_total > 0 AND (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole + $17::interval) IS TRUE AS superseded,
                             sequence_at = min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole AS sent_first,
                             sequence_at = coalesce(max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole,
                               min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole) AS came_first
@@ -110,14 +111,14 @@ FROM (SELECT unit_key, treatment, exposed, least(recent, 2000000000)::bigint AS 
       UNION ALL
       SELECT unit_key, treatment, exposed, 0, 0, 0, events FROM (
         SELECT unit_key, treatment, exposed, count(*) FILTER (WHERE is_counted) AS events, least(greatest(sum(amount), -9e15), 9e15)::bigint AS amount,
-          count(*) FILTER (WHERE is_counted AND occurred_at >= exposed + $31::interval) AS recent
+          count(*) FILTER (WHERE is_counted AND occurred_at >= exposed + $32::interval) AS recent
         FROM (
           SELECT unit_key, treatment, exposed, occurred_at, true AS is_counted, floor(least(greatest(coalesce(value, 0), -20000000), 20000000) * 100)::bigint AS amount
           FROM (
-            SELECT *, CASE WHEN late THEN 'after' WHEN occurred_at < exposed + $29::interval THEN 'outside' WHEN occurred_at >= exposed + $30::interval THEN 'outside' ELSE 'counts' END AS timing,
+            SELECT *, CASE WHEN late THEN 'after' WHEN occurred_at < exposed + $30::interval THEN 'outside' WHEN occurred_at >= exposed + $31::interval THEN 'outside' ELSE 'counts' END AS timing,
               (abs(coalesce(value, 0)) > 1e+19) AS too_large, 0 AS period
             FROM (
-              SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, e.occurred_at > $24::timestamptz AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.value, e.value::text::numeric AS digits, 0 AS scale
+              SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, e.occurred_at > $25::timestamptz AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.value, e.value::text::numeric AS digits, 0 AS scale
               FROM event e JOIN (
                 SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
                   greatest(a.exposed_at, a.assigned_at) AS exposed
@@ -126,15 +127,15 @@ FROM (SELECT unit_key, treatment, exposed, least(recent, 2000000000)::bigint AS 
                     FROM (SELECT * FROM assignment WHERE imported_at IS NULL OR imported_at <= '2126-01-10T00:00:00Z'::timestamptz) a
                     LEFT JOIN (SELECT * FROM exposure WHERE imported_at IS NULL OR imported_at <= '2126-01-10T00:00:00Z'::timestamptz) x ON x.unit_key = a.unit_key AND x.run_id = $1
                     WHERE a.run_id = $1) s) a
-                WHERE a.exposed_at IS NOT NULL AND greatest(a.exposed_at, a.assigned_at) < $22::timestamptz AND a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM (SELECT * FROM assignment_conflict WHERE imported_at IS NULL OR imported_at <= '2126-01-10T00:00:00Z'::timestamptz) c WHERE run_id = $1) AND greatest(a.exposed_at, a.assigned_at) <= $23::timestamptz) a ON a.id = e.unit_key
-              WHERE e.type = $21::text AND e.occurred_at >= a.exposed + $25::interval AND (true AND (e.properties ?| $26::text[] IS NOT TRUE OR (e.properties IS NOT NULL AND e.properties @> $27::jsonb))) AND e.received_at <= $28::timestamptz) seen) timed WHERE timing = 'counts') earlier
+                WHERE a.exposed_at IS NOT NULL AND greatest(a.exposed_at, a.assigned_at) < $23::timestamptz AND a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM (SELECT * FROM assignment_conflict WHERE imported_at IS NULL OR imported_at <= '2126-01-10T00:00:00Z'::timestamptz) c WHERE run_id = $1) AND greatest(a.exposed_at, a.assigned_at) <= $24::timestamptz) a ON a.id = e.unit_key
+              WHERE e.type = $22::text AND e.occurred_at >= a.exposed + $26::interval AND (true AND (e.properties ?| $27::text[] IS NOT TRUE OR (e.properties IS NOT NULL AND e.properties @> $28::jsonb))) AND e.received_at <= $29::timestamptz) seen) timed WHERE timing = 'counts') earlier
         GROUP BY unit_key, treatment, exposed) other
     ) together
     GROUP BY unit_key, treatment, exposed) totals) history
 WHERE true
 GROUP BY 1, 2;
 
--- $10 = 5m0s, $12 = 999.999ms, $13 = 5m0s, $14 = 1ms, $15 = 999.999ms, $17 = -1m0s, $18 = visit, $22 = -336h0m0s, $26 = -1m0s
+-- $10 = 5m0s, $12 = 999.999ms, $13 = 5m0s, $14 = 1ms, $15 = 999.999ms, $16 = 5m0s, $18 = -1m0s, $19 = visit, $23 = -336h0m0s, $27 = -1m0s
 SELECT period, treatment AS cell, currency, coalesce(sum(counted), 0)::bigint AS counted, count(*) FILTER (WHERE acted) AS converted,
   coalesce(sum(amount), 0)::text AS sum, coalesce(sum(amount * amount), 0)::text AS squares, count(*) FILTER (WHERE is_capped) AS capped,
   coalesce(sum(volume), 0)::text AS exact_volume, coalesce(sum(unsigned), 0)::text AS exact_unsigned,
@@ -165,8 +166,8 @@ FROM (
             0 AS period, unsigned, 1 AS events, (items_total::numeric - coalesce(discounts, 0) IS NOT NULL)::integer AS valued,
             CASE WHEN is_void THEN 0 ELSE items_total::numeric - coalesce(discounts, 0) END AS value, abs(CASE WHEN is_void THEN 0 ELSE items_total::numeric - coalesce(discounts, 0) END) AS magnitude, scale
           FROM (
-            SELECT *, CASE WHEN is_late OR placed_at > $16::timestamptz THEN 'after' WHEN out_of_range THEN 'out of range'
-              WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < exposed + $17::interval THEN 'before'
+            SELECT *, CASE WHEN is_late OR placed_at > $17::timestamptz THEN 'after' WHEN out_of_range THEN 'out of range'
+              WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < exposed + $18::interval THEN 'before'
               WHEN overruled OR NOT (stands OR comes_off) THEN 'corrected' ELSE 'counts' END AS fate,
               stands AND is_void AS cancelled
             FROM (SELECT *
@@ -196,7 +197,8 @@ FROM (
                         FROM (
                           SELECT *, (sender > min(coalesce(sender, 1)) FILTER (WHERE items_total >= 0) OVER whole) IS TRUE AS distrusted,
                             (items_total >= 0 AND sequence_at < max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole
-                              OR items_total > 0 AND occurred_at + $15::interval < max(greatest(valid_from, sequence_at)) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole AND is_unstamped AND valid_from IS NULL AND (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0')) IS TRUE AS superseded,
+                              OR items_total > 0 AND occurred_at + $15::interval < max(greatest(valid_from, sequence_at)) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole AND is_unstamped AND valid_from IS NULL AND (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0')
+                              OR items_total > 0 AND valid_from IS NULL AND NOT (is_unstamped AND NOT (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0') AND NOT (substr(id::text, 15, 1) = '5' AND substr(id::text, 20, 1) = '1')) AND sequence_at <= max(CASE WHEN is_unstamped THEN valid_from ELSE sequence_at END) FILTER (WHERE items_total > 0 AND (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole + $16::interval) IS TRUE AS superseded,
                             sequence_at = min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole AS sent_first,
                             sequence_at = coalesce(max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole,
                               min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole) AS came_first
@@ -231,10 +233,10 @@ FROM (
                 SELECT unit_key, treatment, timing, too_large, unsigned, period, scale,
                   count(*)::integer AS events, count(value)::integer AS valued, sum(digits) AS digits, sum(abs(digits)) AS magnitude
                 FROM (
-                  SELECT *, CASE WHEN late THEN 'after' WHEN occurred_at < exposed + $26::interval THEN 'before' ELSE 'counts' END AS timing,
+                  SELECT *, CASE WHEN late THEN 'after' WHEN occurred_at < exposed + $27::interval THEN 'before' ELSE 'counts' END AS timing,
                     (abs(coalesce(value, 0)) > 1e+19) AS too_large, 0 AS period
                   FROM (
-                    SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, e.occurred_at > $21::timestamptz AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.value, e.value::text::numeric AS digits, 0 AS scale
+                    SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, e.occurred_at > $22::timestamptz AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.value, e.value::text::numeric AS digits, 0 AS scale
                     FROM event e JOIN (
                       SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
                         greatest(a.exposed_at, a.assigned_at) AS exposed
@@ -243,8 +245,8 @@ FROM (
                           FROM (SELECT * FROM assignment WHERE imported_at IS NULL OR imported_at <= '2126-01-10T00:00:00Z'::timestamptz) a
                           LEFT JOIN (SELECT * FROM exposure WHERE imported_at IS NULL OR imported_at <= '2126-01-10T00:00:00Z'::timestamptz) x ON x.unit_key = a.unit_key AND x.run_id = $1
                           WHERE a.run_id = $1) s) a
-                      WHERE a.exposed_at IS NOT NULL AND greatest(a.exposed_at, a.assigned_at) < $19::timestamptz AND a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM (SELECT * FROM assignment_conflict WHERE imported_at IS NULL OR imported_at <= '2126-01-10T00:00:00Z'::timestamptz) c WHERE run_id = $1) AND greatest(a.exposed_at, a.assigned_at) <= $20::timestamptz) a ON a.id = e.unit_key
-                    WHERE e.type = $18::text AND e.occurred_at >= a.exposed + $22::interval AND (true AND (e.properties ?| $23::text[] IS NOT TRUE OR (e.properties IS NOT NULL AND e.properties @> $24::jsonb))) AND e.received_at <= $25::timestamptz) seen) timed
+                      WHERE a.exposed_at IS NOT NULL AND greatest(a.exposed_at, a.assigned_at) < $20::timestamptz AND a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM (SELECT * FROM assignment_conflict WHERE imported_at IS NULL OR imported_at <= '2126-01-10T00:00:00Z'::timestamptz) c WHERE run_id = $1) AND greatest(a.exposed_at, a.assigned_at) <= $21::timestamptz) a ON a.id = e.unit_key
+                    WHERE e.type = $19::text AND e.occurred_at >= a.exposed + $23::interval AND (true AND (e.properties ?| $24::text[] IS NOT TRUE OR (e.properties IS NOT NULL AND e.properties @> $25::jsonb))) AND e.received_at <= $26::timestamptz) seen) timed
                 GROUP BY unit_key, treatment, timing, too_large, unsigned, period, scale) grouped) judged) other WHERE fate = 'counts') act
         WHERE period IS NOT NULL
         GROUP BY unit_key, treatment, period, currency) unit) unit) unit
@@ -281,10 +283,10 @@ SELECT count(*) AS events, count(*) FILTER (WHERE e.properties ?| $2::text[]) AS
     WHERE a.exposed_at IS NOT NULL AND greatest(a.exposed_at, a.assigned_at) < $5::timestamptz AND a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM (SELECT * FROM assignment_conflict WHERE imported_at IS NULL OR imported_at <= '2126-01-10T00:00:00Z'::timestamptz) c WHERE run_id = $1) AND greatest(a.exposed_at, a.assigned_at) <= $6::timestamptz) a ON a.id = e.unit_key
   WHERE e.type = $4::text AND e.occurred_at >= a.exposed + $8::interval AND e.received_at <= $9::timestamptz) e WHERE NOT late AND occurred_at >= exposed + $10::interval;
 
--- $10 = 5m0s, $12 = 999.999ms, $13 = 5m0s, $14 = 1ms, $15 = 999.999ms, $17 = -1m0s
+-- $10 = 5m0s, $12 = 999.999ms, $13 = 5m0s, $14 = 1ms, $15 = 999.999ms, $16 = 5m0s, $18 = -1m0s
 SELECT count(*) AS orders FROM (
-  SELECT *, CASE WHEN is_late OR placed_at > $16::timestamptz THEN 'after' WHEN out_of_range THEN 'out of range'
-    WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < exposed + $17::interval THEN 'before'
+  SELECT *, CASE WHEN is_late OR placed_at > $17::timestamptz THEN 'after' WHEN out_of_range THEN 'out of range'
+    WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < exposed + $18::interval THEN 'before'
     WHEN overruled OR NOT (stands OR comes_off) THEN 'corrected' ELSE 'counts' END AS fate,
     stands AND is_void AS cancelled
   FROM (SELECT *
@@ -314,7 +316,8 @@ SELECT count(*) AS orders FROM (
               FROM (
                 SELECT *, (sender > min(coalesce(sender, 1)) FILTER (WHERE items_total >= 0) OVER whole) IS TRUE AS distrusted,
                   (items_total >= 0 AND sequence_at < max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole
-                    OR items_total > 0 AND occurred_at + $15::interval < max(greatest(valid_from, sequence_at)) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole AND is_unstamped AND valid_from IS NULL AND (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0')) IS TRUE AS superseded,
+                    OR items_total > 0 AND occurred_at + $15::interval < max(greatest(valid_from, sequence_at)) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole AND is_unstamped AND valid_from IS NULL AND (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0')
+                    OR items_total > 0 AND valid_from IS NULL AND NOT (is_unstamped AND NOT (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0') AND NOT (substr(id::text, 15, 1) = '5' AND substr(id::text, 20, 1) = '1')) AND sequence_at <= max(CASE WHEN is_unstamped THEN valid_from ELSE sequence_at END) FILTER (WHERE items_total > 0 AND (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole + $16::interval) IS TRUE AS superseded,
                   sequence_at = min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole AS sent_first,
                   sequence_at = coalesce(max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole,
                     min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole) AS came_first
@@ -342,7 +345,7 @@ SELECT count(*) AS orders FROM (
         WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)) told) told
     WHERE true AND decided0) purchase) judged WHERE fate = 'counts' AND NOT is_void;
 
--- $8 = 5m0s, $9 = 999.999ms, $10 = 5m0s, $11 = 1ms, $12 = 999.999ms, $13 = -336h0m0s, $14 = -1m0s, $15 = visit, $19 = -336h0m0s, $23 = -336h0m0s, $24 = -1m0s
+-- $8 = 5m0s, $9 = 999.999ms, $10 = 5m0s, $11 = 1ms, $12 = 999.999ms, $13 = 5m0s, $14 = -336h0m0s, $15 = -1m0s, $16 = visit, $20 = -336h0m0s, $24 = -336h0m0s, $25 = -1m0s
 SELECT period, treatment AS cell, currency, coalesce(sum(counted), 0)::bigint AS counted, count(*) FILTER (WHERE acted) AS converted,
   coalesce(sum(amount), 0)::text AS sum, coalesce(sum(amount * amount), 0)::text AS squares, count(*) FILTER (WHERE is_capped) AS capped,
   coalesce(sum(volume), 0)::text AS exact_volume, coalesce(sum(unsigned), 0)::text AS exact_unsigned,
@@ -374,7 +377,7 @@ FROM (
             CASE WHEN is_void THEN 0 ELSE items_total::numeric - coalesce(discounts, 0) END AS value, abs(CASE WHEN is_void THEN 0 ELSE items_total::numeric - coalesce(discounts, 0) END) AS magnitude, scale
           FROM (
             SELECT *, CASE WHEN is_late OR placed_at > exposed THEN 'after' WHEN out_of_range THEN 'out of range'
-              WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < exposed + $13::interval THEN 'before' WHEN placed_at >= exposed + $14::interval THEN 'outside'
+              WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < exposed + $14::interval THEN 'before' WHEN placed_at >= exposed + $15::interval THEN 'outside'
               WHEN overruled OR NOT (stands OR comes_off) THEN 'corrected' ELSE 'counts' END AS fate,
               stands AND is_void AS cancelled
             FROM (SELECT *
@@ -404,7 +407,8 @@ FROM (
                         FROM (
                           SELECT *, (sender > min(coalesce(sender, 1)) FILTER (WHERE items_total >= 0) OVER whole) IS TRUE AS distrusted,
                             (items_total >= 0 AND sequence_at < max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole
-                              OR items_total > 0 AND occurred_at + $12::interval < max(greatest(valid_from, sequence_at)) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole AND is_unstamped AND valid_from IS NULL AND (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0')) IS TRUE AS superseded,
+                              OR items_total > 0 AND occurred_at + $12::interval < max(greatest(valid_from, sequence_at)) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole AND is_unstamped AND valid_from IS NULL AND (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0')
+                              OR items_total > 0 AND valid_from IS NULL AND NOT (is_unstamped AND NOT (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0') AND NOT (substr(id::text, 15, 1) = '5' AND substr(id::text, 20, 1) = '1')) AND sequence_at <= max(CASE WHEN is_unstamped THEN valid_from ELSE sequence_at END) FILTER (WHERE items_total > 0 AND (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole + $13::interval) IS TRUE AS superseded,
                             sequence_at = min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole AS sent_first,
                             sequence_at = coalesce(max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole,
                               min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole) AS came_first
@@ -439,10 +443,10 @@ FROM (
                 SELECT unit_key, treatment, timing, too_large, unsigned, period, scale,
                   count(*)::integer AS events, count(value)::integer AS valued, sum(digits) AS digits, sum(abs(digits)) AS magnitude
                 FROM (
-                  SELECT *, CASE WHEN late THEN 'after' WHEN occurred_at < exposed + $23::interval THEN 'before' WHEN occurred_at >= exposed + $24::interval THEN 'outside' ELSE 'counts' END AS timing,
+                  SELECT *, CASE WHEN late THEN 'after' WHEN occurred_at < exposed + $24::interval THEN 'before' WHEN occurred_at >= exposed + $25::interval THEN 'outside' ELSE 'counts' END AS timing,
                     (abs(coalesce(value, 0)) > 1e+19) AS too_large, 0 AS period
                   FROM (
-                    SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, e.occurred_at > $18::timestamptz AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.value, e.value::text::numeric AS digits, 0 AS scale
+                    SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, e.occurred_at > $19::timestamptz AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.value, e.value::text::numeric AS digits, 0 AS scale
                     FROM event e JOIN (
                       SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
                         greatest(a.exposed_at, a.assigned_at) AS exposed
@@ -451,8 +455,8 @@ FROM (
                           FROM (SELECT * FROM assignment WHERE imported_at IS NULL OR imported_at <= '2126-01-10T00:00:00Z'::timestamptz) a
                           LEFT JOIN (SELECT * FROM exposure WHERE imported_at IS NULL OR imported_at <= '2126-01-10T00:00:00Z'::timestamptz) x ON x.unit_key = a.unit_key AND x.run_id = $1
                           WHERE a.run_id = $1) s) a
-                      WHERE a.exposed_at IS NOT NULL AND greatest(a.exposed_at, a.assigned_at) < $16::timestamptz AND a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM (SELECT * FROM assignment_conflict WHERE imported_at IS NULL OR imported_at <= '2126-01-10T00:00:00Z'::timestamptz) c WHERE run_id = $1) AND greatest(a.exposed_at, a.assigned_at) <= $17::timestamptz) a ON a.id = e.unit_key
-                    WHERE e.type = $15::text AND e.occurred_at >= a.exposed + $19::interval AND (true AND (e.properties ?| $20::text[] IS NOT TRUE OR (e.properties IS NOT NULL AND e.properties @> $21::jsonb))) AND e.received_at <= $22::timestamptz) seen) timed
+                      WHERE a.exposed_at IS NOT NULL AND greatest(a.exposed_at, a.assigned_at) < $17::timestamptz AND a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM (SELECT * FROM assignment_conflict WHERE imported_at IS NULL OR imported_at <= '2126-01-10T00:00:00Z'::timestamptz) c WHERE run_id = $1) AND greatest(a.exposed_at, a.assigned_at) <= $18::timestamptz) a ON a.id = e.unit_key
+                    WHERE e.type = $16::text AND e.occurred_at >= a.exposed + $20::interval AND (true AND (e.properties ?| $21::text[] IS NOT TRUE OR (e.properties IS NOT NULL AND e.properties @> $22::jsonb))) AND e.received_at <= $23::timestamptz) seen) timed
                 GROUP BY unit_key, treatment, timing, too_large, unsigned, period, scale) grouped) judged) other WHERE fate = 'counts') act
         WHERE period IS NOT NULL
         GROUP BY unit_key, treatment, period, currency) unit) unit) unit

@@ -27,7 +27,7 @@ FROM (
 ) unit
 GROUP BY treatment, period;
 
--- $5 = 5m0s, $6 = 999.999ms
+-- $5 = 5m0s, $6 = 999.999ms, $7 = 5m0s
 SELECT treatment, period, currency::text AS currency, grouping(currency) = 1 AS every,
   count(*) FILTER (WHERE bought) AS orders, count(DISTINCT unit_key) FILTER (WHERE bought) AS buyers,
   count(*) FILTER (WHERE out_of_range) AS out_of_range,
@@ -60,7 +60,8 @@ FROM (
           FROM (
             SELECT *, (sender > min(coalesce(sender, 1)) FILTER (WHERE items_total >= 0) OVER whole) IS TRUE AS distrusted,
               (items_total >= 0 AND sequence_at < max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole
-                OR items_total > 0 AND occurred_at + $6::interval < max(greatest(valid_from, sequence_at)) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole AND is_unstamped AND valid_from IS NULL AND (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0')) IS TRUE AS superseded,
+                OR items_total > 0 AND occurred_at + $6::interval < max(greatest(valid_from, sequence_at)) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole AND is_unstamped AND valid_from IS NULL AND (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0')
+                OR items_total > 0 AND valid_from IS NULL AND NOT (is_unstamped AND NOT (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0') AND NOT (substr(id::text, 15, 1) = '5' AND substr(id::text, 20, 1) = '1')) AND sequence_at <= max(CASE WHEN is_unstamped THEN valid_from ELSE sequence_at END) FILTER (WHERE items_total > 0 AND (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole + $7::interval) IS TRUE AS superseded,
               sequence_at = min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole AS sent_first,
               sequence_at = coalesce(max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole,
                 min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole) AS came_first
@@ -77,7 +78,7 @@ FROM (
       ) timed) ranked
     WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)
   ) purchase
-  WHERE placed_at >= since AND placed_at >= $7::timestamptz AND placed_at < $8::timestamptz AND (stands OR comes_off) AND NOT (is_late OR false)
+  WHERE placed_at >= since AND placed_at >= $8::timestamptz AND placed_at < $9::timestamptz AND (stands OR comes_off) AND NOT (is_late OR false)
 ) counted
 GROUP BY GROUPING SETS ((treatment, period, currency), (treatment, period));
 
