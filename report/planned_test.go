@@ -89,3 +89,18 @@ func TestReport_planned(t *testing.T) {
 		t.Errorf("a run that stops early has no final analysis of all its units: %s %s", r.Answer, r.Method.Plan.Text())
 	}
 }
+
+func TestReport_plannedWinnerNamesAnEarlierComparison(t *testing.T) {
+	t.Parallel()
+	s := newStory(t, func(d *experiment.Definition) {
+		d.Treatments = append(d.Treatments, experiment.Treatment{Key: "c", Weight: 1})
+		d.PlannedUnits, d.FollowUpHours = 2400, new(1.5)
+	})
+	s.simulateWave(200, 20, 140, 40)
+	s.advanceClock(3 * time.Hour)
+	s.readCurrentReport()
+	s.simulateWave(200, 20, 40, 140)
+	s.advanceClock(time.Minute)
+	s.moveToState(experiment.StateStopped)
+	expectText(t, s.readCurrentReport(), "b vs c, at interim analysis 1: 70 % vs 20 %", "b beat c at interim analysis 1 of 4, and the later data do not confirm that")
+}

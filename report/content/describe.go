@@ -222,8 +222,12 @@ func (m Metric) headToHeadNotes() (notes []string) {
 			notes = append(notes, fmt.Sprintf("%s and %s never enrolled units at the same time, so no test compares them", h.Treatment, h.Against))
 			continue
 		}
-		notes = append(notes, fmt.Sprintf("%s vs %s, while both were enrolling units: %s vs %s (%s)",
-			h.Treatment, h.Against, scale.Value(h.Value), scale.Value(h.Other), pValueText(h.P)))
+		when := "while both were enrolling units"
+		if h.Look > 0 {
+			when = fmt.Sprint("at interim analysis ", h.Look)
+		}
+		notes = append(notes, fmt.Sprintf("%s vs %s, %s: %s vs %s (%s)",
+			h.Treatment, h.Against, when, scale.Value(h.Value), scale.Value(h.Other), pValueText(h.P)))
 	}
 	return notes
 }

@@ -237,6 +237,11 @@ func (c *ranking) caveatsText(r Report, named []Result) (text string) {
 			text += worseMetricsText(r, result)
 		}
 	}
+	for _, h := range c.metric.HeadToHead {
+		if h.Better && h.Look > 0 {
+			text += fmt.Sprintf(" However, %s beat %s at interim analysis %d of %d, and the later data do not confirm that.", h.Treatment, h.Against, h.Look, c.plannedAnalyses)
+		}
+	}
 	return text
 }
 

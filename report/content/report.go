@@ -235,6 +235,8 @@ type HeadToHead struct {
 	Other     figure.Number `json:"other"`  // The value of the treatment that it is compared against.
 	P         figure.Number `json:"p"`      // The p-value by the report's method.
 	Better    bool          `json:"better"` // The test shows that the treatment is better, or the other treatment is worse than the control.
+
+	Look int `json:"look,omitempty"` // The interim analysis that the figures come from, if the latest analysis has no significant difference.
 }
 
 // FactorEffect is the main effect of one factor, or the interaction of several.

@@ -141,7 +141,7 @@ func send(t *testing.T, req *http.Request, accept ...string) *httptest.ResponseR
 			Levels: []experiment.Value{experiment.StringValue("l")}, Difference: effect,
 		}}}},
 	}}
-	full.Metrics[0].HeadToHead, full.BeatControl, full.Breakdown = []content.HeadToHead{{}}, []string{"blue"}, &content.Breakdown{IsUneven: true}
+	full.Metrics[0].HeadToHead, full.BeatControl, full.Breakdown = []content.HeadToHead{{Look: 1}}, []string{"blue"}, &content.Breakdown{IsUneven: true}
 	missing := content.MissingMonths{Months: []string{"2026-01"}, OnlyErased: true}
 	full.Breakdown.Missing, full.LeftOut.Erased, full.LeftOut.IsUneven = &missing, 1, true
 	full.Missing = &content.MissingEvents{MissingMonths: missing, Metrics: []string{"m"}, OnlyBaseline: true, SplitOrders: &content.SplitOrders{Months: missing.Months}}

@@ -108,6 +108,8 @@ func (d *Design) compareHeadToHead(c *content.Comparison, other int) (out matchu
 		crossed := testable && p.Value < d.e.Alpha() && p.Value < spec.rule.alpha(d.e.Alpha(), spec.units)
 		if crossed || !significant {
 			out, significant = matchup{spec: spec, comparison: comparison}, crossed
+		} else {
+			out.Look = out.spec.stage.number
 		}
 	}
 	return out, significant, nil
