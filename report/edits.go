@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/xpd-platform/xpd/experiment"
@@ -123,11 +124,11 @@ func (r *Reporter) biasingEdits(ctx context.Context, e experiment.Experiment, ve
 			})
 		}
 	}
-	hasTraffic := func(v experiment.Version) bool { return len(v.Slots) > 0 }
-	if len(e.Slots) == 0 && !slices.ContainsFunc(listLiveVersions(e.Run, versions), hasTraffic) { // Domains and segments do not affect imported units.
-		return out, nil
-	}
 	targetChanges, err := targetEdits(ctx, r.o.Past, e)
+	hasTraffic := func(v experiment.Version) bool { return len(v.Slots) > 0 }
+	if len(e.Slots) == 0 && !slices.ContainsFunc(listLiveVersions(e.Run, versions), hasTraffic) { // A domain's traffic does not affect imported units.
+		targetChanges = slices.DeleteFunc(targetChanges, func(c Edit) bool { return strings.HasPrefix(c.Field, string(experiment.TargetDomain)+"s.") })
+	}
 	return append(out, targetChanges...), err
 }
 

@@ -131,11 +131,7 @@ func (r Report) problems() (out []string) {
 	if p := r.Method.Plan; p != nil && r.StoppedAt == nil {
 		addIf(p.Look == p.Looks && p.Exposed > p.Units, "past its planned sample size")
 	}
-	if c, reason := r.rankByFirstGoal(); reason == "" && c.leader == nil && c.worse < len(c.others) { // The outcome hides these losses.
-		for _, treatment := range r.listWorseTreatments(c.metric) {
-			out = append(out, treatment+" is worse on "+c.metric.Metric)
-		}
-	}
+	out = append(out, r.describeHiddenLosses()...)
 	for _, m := range r.Metrics {
 		out = append(out, r.describeHarm(m)...)
 		unconfirmed := slices.ContainsFunc(m.Comparisons(), func(c *Comparison) bool { return !m.confirmsEarlier(*c, r.Alpha) })
@@ -144,6 +140,26 @@ func (r Report) problems() (out []string) {
 	}
 	addIf(len(out) == 0 && len(r.Warnings) > 0, "has a warning")
 	return out
+}
+
+// describeHiddenLosses returns a phrase for each treatment that is worse than the control on the first goal, unless the outcome says so.
+func (r Report) describeHiddenLosses() (phrases []string) {
+	c, reason := r.rankByFirstGoal()
+	if reason != "" || c.worse == len(c.others) {
+		return nil
+	}
+	for i, in := range c.metric.Currencies() {
+		for _, result := range in.Results {
+			switch {
+			case result.Comparison == nil || r.Find(in, *result.Comparison) != Worse:
+			case i > 0 && (c.leader == nil || c.leader.Treatment == result.Treatment):
+				phrases = append(phrases, result.Treatment+" is worse on "+in.Metric+" in "+in.Currency)
+			case c.leader == nil:
+				phrases = append(phrases, result.Treatment+" is worse on "+in.Metric)
+			}
+		}
+	}
+	return phrases
 }
 
 // listWorseTreatments returns the treatments that are worse than the control on m, in any currency.

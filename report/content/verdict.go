@@ -191,7 +191,11 @@ func (r Report) sampleSizeHint(m Metric, growth float64) string {
 	for _, result := range m.Results {
 		units += result.Units
 	}
-	text := fmt.Sprintf("; the clearest difference needs about %s units to become significant", formatRough(growth*float64(units)))
+	noun := "units"
+	if m.Kind.Traits().Quantile || m.DefinedAs != nil && m.DefinedAs.Per != "" {
+		noun = "units with data"
+	}
+	text := fmt.Sprintf("; the clearest difference needs about %s %s to become significant", formatRough(growth*float64(units)), noun)
 	// The arrival rate is unknown for a run that has just started or whose units were imported.
 	if age := r.GeneratedAt.Sub(r.StartedAt); age >= week {
 		if wait := time.Duration(float64(age) * (growth - 1)); wait < maxWait {

@@ -19,7 +19,7 @@ import (
 type Series struct {
 	By         string `default:"day" enum:"day,week,month" placeholder:"PERIOD" help:"Period of each row: day, week (starting on Monday) or month."`
 	TZ         string `name:"time-zone" default:"UTC" placeholder:"ZONE" aliases:"tz" help:"Time zone for day boundaries, such as Europe/Berlin."`
-	From       string `placeholder:"DATE" help:"First day, such as 2026-01-31 (default: 30 days ago, or the first exposure)."`
+	From       string `placeholder:"DATE" help:"First day, such as 2026-01-31 (default: 30 days, 12 weeks or 12 months ago, or the first exposure)."`
 	To         string `placeholder:"DATE" help:"End date, exclusive (default: tomorrow, or the end of the experiment)."`
 	Experiment string `placeholder:"KEY" help:"Count only this experiment's exposed units, by treatment, from their exposure onward."`
 	Event      string `placeholder:"TYPE" help:"Also count events of this type."`

@@ -234,9 +234,23 @@ func (im *assignmentImport) stage(ctx context.Context, tx pgx.Tx) error {
 }
 
 // importAssignmentsSQL inserts the staged rows. They were staged in sorted order, so the first of two rows for one unit is stored.
+//
+// A row gets the current version $2, unless the row is dated in an earlier period of the run, in which its treatment had traffic under other weights.
 const importAssignmentsSQL = `
+WITH weights AS (
+	SELECT v.version, v.at, jsonb_path_query_array(v.definition, '$.treatments[*].weight') AS weights, v.definition -> 'treatments' AS treatments
+	FROM run r JOIN experiment_version v ON v.experiment_id = r.experiment_id AND v.at >= r.started_at
+	WHERE r.id = $1
+), period AS MATERIALIZED (
+	SELECT version, at, lead(at) OVER (ORDER BY version) AS until,
+		ARRAY(SELECT (t ->> 'no')::smallint FROM jsonb_array_elements(treatments) t WHERE (t ->> 'weight')::bigint > 0) AS open_treatments
+	FROM (SELECT *, lag(weights) OVER (ORDER BY version) AS previous FROM weights) w
+	WHERE weights IS DISTINCT FROM previous
+)
 INSERT INTO assignment (unit_key, run_id, treatment, version, assigned_at, imported_at)
-SELECT unit_key, $1::integer, treatment, $2::bigint, assigned_at, $3::timestamptz
+SELECT unit_key, $1::integer, treatment,
+	coalesce((SELECT min(version) FROM period WHERE at <= assigned_at AND assigned_at < until AND treatment = ANY (open_treatments)), $2::bigint),
+	assigned_at, $3::timestamptz
 FROM import_assignment
 ON CONFLICT DO NOTHING`
 
