@@ -32,8 +32,11 @@ func (s *sender) addExports() {
 			orders = append(orders, []message{m})
 		}
 	}
-	for _, totals := range orders {
-		s.exportOrder(totals)
+	for i, totals := range orders {
+		// A table has each order ID once. A row for an earlier buyer would ask xpd to move the order back.
+		if !slices.ContainsFunc(orders[i+1:], func(later []message) bool { return later[0].orderID == totals[0].orderID }) {
+			s.exportOrder(totals)
+		}
 	}
 }
 
