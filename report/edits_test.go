@@ -14,6 +14,7 @@ func TestReport_edits(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)
 	d := f.createDraft(t, nil, map[string]int{"blue": 1, "green": 1}, "blue", "green")
+	d.Slots = []experiment.SlotRange{{From: 0, To: experiment.SlotCount}} // A holdout affects only a run with traffic.
 	f.startExperiment(t)
 	revise := func() {
 		t.Helper()
