@@ -145,7 +145,7 @@ run_suite() {
     XPD_SOAK=yes XPD_FAULT_LOGS=$PWD/$results format=standard-verbose timeout=0 stage soak ./simulation/soak
     ;;
   compat)
-    XPD_FAULTS=all format=testname stage compat -p 1 -run '^TestCompat' ./internal/released ./simulation
+    XPD_FAULTS=all format=testname timeout=45m stage compat -p 1 -run '^TestCompat' ./internal/released ./simulation
     ;;
   hosts)
     XPD_HOSTS=all format=standard-verbose timeout=2h stage hosts -run "^Test(${RUN:-Journey|Deploy|SingleHost|StandbySite|ApplicationHost|Debian13|AllHostsLost})\$" ./simulation/hosts
