@@ -11,11 +11,14 @@ import (
 func TestHistory(t *testing.T) {
 	t.Parallel()
 	const path = "/v1/experiments/button/report/history"
-	want := `date,treatment,new,exposed,split_broken,metric,currency,units,value,difference,difference_low,difference_high,lift,lift_low,lift_high,p
-2026-02-01,'-blue,9,9,true,sales,EUR,9,0.5,0.5,0,2,0.5,0,2,0.5
-`
-	if diff := cmp.Diff(want, get(t, path+"?format=csv").Body.String()); diff != "" {
-		t.Errorf("CSV (-want +got):\n%s", diff)
+	const header = "date,treatment,new,exposed,split_broken,metric,currency,units,value,difference,difference_low,difference_high,lift,lift_low,lift_high,p\n"
+	for query, row := range map[string]string{
+		"format=csv&metric=sales": "2026-02-01,'-blue,9,9,true,sales,EUR,9,0.5,0.5,0,2,0.5,0,2,0.5\n",
+		"format=csv":              "2026-02-01,'-blue,9,9,true,,,,,,,,,,,\n", // The values of a metric with a problem are meaningless.
+	} {
+		if diff := cmp.Diff(header+row, get(t, path+"?"+query).Body.String()); diff != "" {
+			t.Errorf("%s (-want +got):\n%s", query, diff)
+		}
 	}
 	for query, want := range map[string]string{
 		"format=xml":             "must be json or csv",

@@ -69,10 +69,14 @@ func (r stubReporter) Series(_ context.Context, q content.SeriesQuery) (content.
 	}, nil
 }
 
-// History returns a history with every field set, or an error if the query names several metrics.
+// History returns a history with every field set, or an error if the query names several metrics. Only a named metric has no problem.
 func (r stubReporter) History(_ context.Context, _ string, q content.HistoryQuery) (content.History, error) {
 	if len(q.Metrics) > 1 {
 		return content.History{}, &experiment.InvalidError{Field: "metric", Reason: "there is none of that name"}
+	}
+	problem := "p"
+	if len(q.Metrics) == 1 {
+		problem = ""
 	}
 	effect := stats.Effect{Estimate: stats.Number{Value: 0.5, Defined: true}, Interval: stats.Interval{High: 2, Defined: true}}
 	results := []content.HistoryResult{{Treatment: "-blue", Units: 9, Value: effect.Estimate, Difference: &effect, Lift: &effect, P: effect.Estimate}}
@@ -81,7 +85,7 @@ func (r stubReporter) History(_ context.Context, _ string, q content.HistoryQuer
 		Experiment: "button", Run: 1, StoppedAt: new(time.Unix(3, 0)), AsOf: new(time.Unix(1, 0)), TimeZone: "UTC", EveryDays: 1, PlannedUnits: 100, SplitBroke: "2026-02-01",
 		Days: []content.HistoryDay{{Date: "2026-02-01", Mismatch: true, Treatments: []content.HistoryUnits{{Treatment: "-blue", New: 9, Exposed: 9}}}},
 		Metrics: []content.MetricHistory{
-			{Metric: "sales", Kind: experiment.MetricSales, Currency: "EUR", Problem: "p", Days: []content.MetricDay{{Date: "2026-02-01", Results: results}}},
+			{Metric: "sales", Kind: experiment.MetricSales, Currency: "EUR", Problem: problem, Days: []content.MetricDay{{Date: "2026-02-01", Results: results}}},
 		},
 		Analyses: []content.AnalysisSummary{{
 			Metric: "sales", Scale: content.Scale{Currency: "EUR"}, Results: []content.AnalysisResult{{HistoryResult: results[0], Verdict: content.Better}},
