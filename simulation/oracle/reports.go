@@ -16,9 +16,26 @@ const exposureTolerance = time.Minute
 
 // totals is the aggregate of a metric for one treatment and currency.
 type totals struct {
-	converted int64   // the number of units that converted
-	sum       float64 // the sum of the metric's values over all units
+	converted bounds // the number of units that converted
+	sum       bounds // the sum of the metric's values over all units
 }
+
+func exactTotals(hasConverted bool, sum float64) totals {
+	t := totals{sum: bounds{sum, sum}}
+	if hasConverted {
+		t.converted = bounds{1, 1}
+	}
+	return t
+}
+
+// bounds are the lowest and the highest correct value of a figure. They differ only if the stop of a run has overlapped the changes of an order.
+type bounds struct{ low, high float64 }
+
+func (b bounds) plus(other bounds) bounds { return bounds{b.low + other.low, b.high + other.high} }
+func (b bounds) or(other bounds) bounds {
+	return bounds{min(b.low, other.low), max(b.high, other.high)}
+}
+func (b bounds) nearest(x float64) float64 { return min(max(x, b.low), b.high) }
 
 // totalsKey identifies the treatment and the currency of an aggregate.
 type totalsKey struct{ treatment, currency string }
@@ -73,16 +90,17 @@ func (j *Judge) checkMetric(r content.Report, m content.Metric, want map[totalsK
 			at := totalsKey{t.Treatment, in.Currency}
 			reported[at] = true
 			name := fmt.Sprintf("%s of %s %s", m.Metric, t.Treatment, in.Currency)
-			j.expectEqual(r, name+", converted", t.Converted, want[at].converted)
+			j.expectEqual(r, name+", converted", t.Converted, int64(want[at].converted.nearest(float64(t.Converted))))
 			if m.Kind == "conversion" {
 				continue
 			}
 			// Values are integer cents or ratings in steps of 0.5, so twice the sum is an integer and can be compared exactly.
-			j.expectEqual(r, name+", twice the sum", int64(math.Round(2*t.Value.Value*float64(t.Units))), int64(math.Round(2*want[at].sum)))
+			sum := t.Value.Value * float64(t.Units)
+			j.expectEqual(r, name+", twice the sum", int64(math.Round(2*sum)), int64(math.Round(2*want[at].sum.nearest(sum))))
 		}
 	}
 	for at, f := range want {
-		if !reported[at] && f != (totals{}) {
+		if !reported[at] && (f.converted.low > 0 || f.sum.nearest(0) != 0) {
 			j.addViolation(checkReport, nil, fmt.Sprintf("%s: %s of %s in %q is missing", r.Experiment, m.Metric, at.treatment, at.currency))
 		}
 	}
@@ -100,24 +118,22 @@ type subject struct {
 func computeTotals(subjects []subject, m content.Metric, stopped *time.Time) map[totalsKey]totals {
 	out := map[totalsKey]totals{}
 	for _, s := range subjects {
-		sums, converted := s.sumEvents(m, stopped)
-		for currency, yes := range converted {
+		for currency, own := range s.sumEvents(m, stopped) {
 			at := totalsKey{s.treatment, currency}
-			f := out[at]
-			f.sum += sums[currency]
-			if yes {
-				f.converted++
-			}
-			out[at] = f
+			out[at] = totals{out[at].converted.plus(own.converted), out[at].sum.plus(own.sum)}
 		}
 	}
 	return out
 }
 
-// sumEvents returns the sum of a metric over one subject's events and whether the subject converted, both by currency. The currency
-// is "" except for sales. stopped is the end of the run, or nil if the run continues.
-func (s subject) sumEvents(m content.Metric, stopped *time.Time) (sums map[string]float64, converted map[string]bool) {
-	sums, converted = map[string]float64{}, map[string]bool{}
+// sumEvents returns the totals of one subject by currency. The currency is "" except for sales. stopped is the end of the run, or nil if the
+// run continues.
+func (s subject) sumEvents(m content.Metric, stopped *time.Time) map[string]totals {
+	out := map[string]totals{}
+	add := func(currency string, t totals) {
+		old := out[currency]
+		out[currency] = totals{bounds{max(old.converted.low, t.converted.low), max(old.converted.high, t.converted.high)}, old.sum.plus(t.sum)}
+	}
 	orders := map[string][]Happened{}
 	for _, e := range s.events {
 		switch {
@@ -126,25 +142,37 @@ func (s subject) sumEvents(m content.Metric, stopped *time.Time) (sums map[strin
 			id := cmp.Or(e.Order, e.ID)
 			orders[id] = append(orders[id], e)
 		case !e.At.Before(s.since):
-			converted[""] = true
-			if e.Value != nil {
-				sums[""] += *e.Value
-			}
+			add("", exactTotals(true, *cmp.Or(e.Value, new(0.0))))
 		}
 	}
 	for _, events := range orders {
-		placed, value, buys := resolveOrder(events)
-		if placed.Before(s.since) {
-			continue
-		}
 		currency := ""
 		if m.Kind == "sales" {
 			currency = events[0].Currency
 		}
-		sums[currency] += value
-		converted[currency] = converted[currency] || buys
+		add(currency, s.sumOrder(nil, events, stopped))
 	}
-	return sums, converted
+	return out
+}
+
+// sumOrder returns the totals of an order that consists of the events counted and undecided. The events of a simulated order repeat
+// each other's timestamps, so a change takes effect when it is sent. An event that was accepted after the stop may have been sent before or after
+// the stop, and the bounds cover both cases.
+func (s subject) sumOrder(counted, undecided []Happened, stopped *time.Time) totals {
+	if len(undecided) == 0 {
+		if placed, value, buys := resolveOrder(slices.Clone(counted)); !placed.Before(s.since) {
+			return exactTotals(buys, value)
+		}
+		return totals{}
+	}
+	next, rest := undecided[0], undecided[1:]
+	with := s.sumOrder(append(slices.Clone(counted), next), rest, stopped)
+	isFirstTotal := *next.ItemsTotal >= 0 && !slices.ContainsFunc(counted, func(e Happened) bool { return *e.ItemsTotal >= 0 })
+	if stopped == nil || !next.AcceptedAt.After(*stopped) || isFirstTotal || len(counted)+len(rest) == 0 {
+		return with
+	}
+	without := s.sumOrder(counted, rest, stopped)
+	return totals{with.converted.or(without.converted), with.sum.or(without.sum)}
 }
 
 // resolveOrder returns an order's time and net value, and whether it still counts as a purchase after refunds. The

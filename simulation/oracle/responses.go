@@ -224,7 +224,8 @@ func (j *Judge) wasCurrentRun(s *history, no int, q Question) bool {
 type Happened struct {
 	world.Event
 
-	At time.Time
+	At         time.Time
+	AcceptedAt time.Time // when the service or a Recorder had accepted the event
 }
 
 // Acted records an acknowledged event of a user.

@@ -78,7 +78,8 @@ func (sim *runner) recordAsync(to recorder, v world.Visit, got []client.Treatmen
 			sim.addViolation("events", fmt.Sprintf("the Recorder rejected the event %+v: %v", event, err))
 		} else if !accepted[e.ID] {
 			accepted[e.ID] = true
-			sim.enqueueCheck(func(j *oracle.Judge) { j.Acted(v.Person, oracle.Happened{Event: e, At: event.OccurredAt}) })
+			happened := oracle.Happened{Event: e, At: event.OccurredAt, AcceptedAt: time.Now()}
+			sim.enqueueCheck(func(j *oracle.Judge) { j.Acted(v.Person, happened) })
 		}
 	}
 }

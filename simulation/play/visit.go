@@ -155,7 +155,8 @@ func (sim *runner) sendEvents(ctx context.Context, c *client.Client, v world.Vis
 			case isRepeat && results[i].Result != experiment.EventDuplicate:
 				sim.addViolation("events", fmt.Sprintf("event %s was sent twice, but the second result is %s instead of duplicate", e.ID, results[i].Result))
 			case !isRepeat:
-				sim.enqueueCheck(func(j *oracle.Judge) { j.Acted(v.Person, oracle.Happened{Event: e, At: events[i].OccurredAt}) })
+				happened := oracle.Happened{Event: e, At: events[i].OccurredAt, AcceptedAt: time.Now()}
+				sim.enqueueCheck(func(j *oracle.Judge) { j.Acted(v.Person, happened) })
 			}
 		}
 	}
