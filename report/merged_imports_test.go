@@ -7,6 +7,7 @@ import (
 
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/internal/testkit"
+	"github.com/xpd-platform/xpd/report"
 )
 
 // A report does not depend on whether the IDs of a user are merged before or after the import of their assignments.
@@ -81,5 +82,32 @@ func TestReport_ofAssignmentsThatAreImportedAfterAChangeOfWeights(t *testing.T) 
 	r := s.readCurrentReport()
 	if difference := r.Metrics[0].Comparisons()[0].Difference.Estimate.Value; r.SRM.Mismatch || math.Abs(difference) > 1e-9 {
 		t.Errorf("the difference is %g, and the answer is %q", difference, r.Answer)
+	}
+}
+
+// Whether a unit counts must not depend on whether its second treatment equals its first.
+func TestReport_countsConflictingUnitsThatSawOnlyTheirSecondTreatment(t *testing.T) {
+	t.Parallel()
+	s := newStory(t, nil)
+	s.runStore(t)
+	load := func(treatment string, exposed bool, ids ...string) {
+		in := experiment.AssignmentImport{Experiment: "button", UnitType: "user", Exposed: exposed}
+		for _, id := range ids {
+			in.Rows = append(in.Rows, experiment.ImportedAssignment{Unit: unit(id), Treatment: treatment, At: s.now()})
+		}
+		testkit.Must(s.ImportAssignments(t.Context(), in))(t)
+	}
+	load("a", false, "phone", "account")
+	s.advanceClock(time.Hour)
+	load("b", true, "laptop", "account")
+	s.mergeIdentities(t, "laptop", "phone")
+	s.recordPurchases(s.now(), "laptop", "account")
+	s.advanceClock(time.Hour)
+	r := testkit.Must(s.ReportWith(t.Context(), "button", report.Settings{Conflicting: true}))(t)
+	if first := r.Metrics[0].Results[0]; first.Units != 2 || first.Converted != 2 {
+		t.Errorf("the first treatment has %d units and %d buyers, want 2 of each", first.Units, first.Converted)
+	}
+	if r := s.readCurrentReport(); r.Exposed() != 0 || r.LeftOut.Conflicting != 2 {
+		t.Errorf("by default, %d units count, and %d are conflicting", r.Exposed(), r.LeftOut.Conflicting)
 	}
 }

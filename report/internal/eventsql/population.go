@@ -157,14 +157,13 @@ func unmergedUnitsSQL(t tables) string {
 	return assignmentsSQL(t) + ` AND NOT EXISTS (SELECT 1 FROM alias m WHERE m.unit_key = a.unit_key)`
 }
 
-// mergedUnitsSQL selects one row for each merged identity. An exposure counts only if that ID had the identity's
-// treatment. In the SQL, "person" is the identity's canonical ID, and "had" is the treatment of one of its IDs.
+// mergedUnitsSQL selects one row for each merged identity. The identity has the first exposure of any of its IDs, even of an ID
+// with another treatment, because the treatments must not determine which units count. In the SQL, "person" is the identity's canonical ID.
 func mergedUnitsSQL(t tables) string {
 	return `
-				SELECT person AS unit_key, treatment, version, min(assigned_at) AS assigned_at,
-					min(exposed_at) FILTER (WHERE had = treatment) AS exposed_at
+				SELECT person AS unit_key, treatment, version, min(assigned_at) AS assigned_at, min(exposed_at) AS exposed_at
 				FROM (
-					SELECT m.person, a.treatment AS had, a.assigned_at,
+					SELECT m.person, a.assigned_at,
 						first_value(a.treatment) OVER age AS treatment, first_value(a.version) OVER age AS version,
 						CASE WHEN x.exposed_at IS NOT NULL THEN greatest(x.exposed_at, a.assigned_at) END AS exposed_at
 					FROM alias m

@@ -62,7 +62,7 @@ HAVING assigned OR signed_in`
 
 // membersSQL selects each ID with the state of its merged identity (the column person). The column own is 1 for exactly one ID per
 // identity, so that identities can be counted. The column mixed marks a unit that was seen in two treatments. An identity has the
-// earliest assignment of any of its IDs. An ID's exposure is used only if that ID had the identity's treatment. The column is_first marks the
+// earliest assignment and the earliest exposure of any of its IDs. The column is_first marks the
 // ID that the identity's first exposure named.
 func (r *session) membersSQL() string {
 	return `
@@ -73,10 +73,10 @@ UNION ALL
 SELECT id, UUIDStringToNum(signed_as) AS person, no = 1 AS own, treatment, version, exposed, mixed, excluded, has(first_ids, UUIDNumToString(id)) AS is_first
 FROM (
 	SELECT signed_as, ids, treatment, version, mixed, excluded,
-		arrayReduce('min', arrayMap((h, s) -> if(h = treatment, s, toInt64(` + itoa(farFuture) + `)), hads, seens)) AS exposed,
+		arrayReduce('min', seens) AS exposed,
 		arrayFilter((n, at) -> at <= exposed, names, seens) AS first_ids
 	FROM (
-		SELECT signed_as, groupArray(id) AS ids, groupArray(had) AS hads, groupArray(seen) AS seens, max(conflict) AS mixed, max(exclusion) AS excluded,
+		SELECT signed_as, groupArray(id) AS ids, groupArray(seen) AS seens, max(conflict) AS mixed, max(exclusion) AS excluded,
 			groupArray(if(reported_as = '', UUIDNumToString(id), reported_as)) AS names,
 			argMinIf(had, (assigned_at, had, had_version), assigned) AS treatment, argMinIf(had_version, (assigned_at, had, had_version), assigned) AS version
 		FROM xpd_ids

@@ -16,10 +16,9 @@ SELECT min(greatest(a.exposed_at, a.assigned_at)) AS earliest FROM (SELECT * FRO
     FROM assignment a
     LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
     WHERE a.run_id = $1 AND NOT EXISTS (SELECT 1 FROM alias m WHERE m.unit_key = a.unit_key)) s UNION ALL SELECT * FROM (
-    SELECT person AS unit_key, treatment, version, min(assigned_at) AS assigned_at,
-      min(exposed_at) FILTER (WHERE had = treatment) AS exposed_at
+    SELECT person AS unit_key, treatment, version, min(assigned_at) AS assigned_at, min(exposed_at) AS exposed_at
     FROM (
-      SELECT m.person, a.treatment AS had, a.assigned_at,
+      SELECT m.person, a.assigned_at,
         first_value(a.treatment) OVER age AS treatment, first_value(a.version) OVER age AS version,
         CASE WHEN x.exposed_at IS NOT NULL THEN greatest(x.exposed_at, a.assigned_at) END AS exposed_at
       FROM alias m
@@ -57,10 +56,9 @@ FROM (SELECT unit_key, treatment, exposed, least(recent, 2000000000)::bigint AS 
                   WHERE a.run_id = $1 AND NOT EXISTS (SELECT 1 FROM alias m WHERE m.unit_key = a.unit_key)) s
                 UNION ALL
                 SELECT p.*, m.unit_key FROM (
-                  SELECT person AS unit_key, treatment, version, min(assigned_at) AS assigned_at,
-                    min(exposed_at) FILTER (WHERE had = treatment) AS exposed_at
+                  SELECT person AS unit_key, treatment, version, min(assigned_at) AS assigned_at, min(exposed_at) AS exposed_at
                   FROM (
-                    SELECT m.person, a.treatment AS had, a.assigned_at,
+                    SELECT m.person, a.assigned_at,
                       first_value(a.treatment) OVER age AS treatment, first_value(a.version) OVER age AS version,
                       CASE WHEN x.exposed_at IS NOT NULL THEN greatest(x.exposed_at, a.assigned_at) END AS exposed_at
                     FROM alias m
@@ -124,10 +122,9 @@ FROM (
                       WHERE a.run_id = $1 AND NOT EXISTS (SELECT 1 FROM alias m WHERE m.unit_key = a.unit_key)) s
                     UNION ALL
                     SELECT p.*, m.unit_key FROM (
-                      SELECT person AS unit_key, treatment, version, min(assigned_at) AS assigned_at,
-                        min(exposed_at) FILTER (WHERE had = treatment) AS exposed_at
+                      SELECT person AS unit_key, treatment, version, min(assigned_at) AS assigned_at, min(exposed_at) AS exposed_at
                       FROM (
-                        SELECT m.person, a.treatment AS had, a.assigned_at,
+                        SELECT m.person, a.assigned_at,
                           first_value(a.treatment) OVER age AS treatment, first_value(a.version) OVER age AS version,
                           CASE WHEN x.exposed_at IS NOT NULL THEN greatest(x.exposed_at, a.assigned_at) END AS exposed_at
                         FROM alias m
@@ -192,10 +189,9 @@ FROM (
                         WHERE a.run_id = $1 AND NOT EXISTS (SELECT 1 FROM alias m WHERE m.unit_key = a.unit_key)) s
                       UNION ALL
                       SELECT p.*, m.unit_key FROM (
-                        SELECT person AS unit_key, treatment, version, min(assigned_at) AS assigned_at,
-                          min(exposed_at) FILTER (WHERE had = treatment) AS exposed_at
+                        SELECT person AS unit_key, treatment, version, min(assigned_at) AS assigned_at, min(exposed_at) AS exposed_at
                         FROM (
-                          SELECT m.person, a.treatment AS had, a.assigned_at,
+                          SELECT m.person, a.assigned_at,
                             first_value(a.treatment) OVER age AS treatment, first_value(a.version) OVER age AS version,
                             CASE WHEN x.exposed_at IS NOT NULL THEN greatest(x.exposed_at, a.assigned_at) END AS exposed_at
                           FROM alias m
@@ -233,10 +229,9 @@ FROM (SELECT DISTINCT (CASE WHEN e.properties ->> $4::text IS NOT NULL THEN (CAS
           WHERE a.run_id = $1 AND NOT EXISTS (SELECT 1 FROM alias m WHERE m.unit_key = a.unit_key)) s
         UNION ALL
         SELECT p.*, m.unit_key FROM (
-          SELECT person AS unit_key, treatment, version, min(assigned_at) AS assigned_at,
-            min(exposed_at) FILTER (WHERE had = treatment) AS exposed_at
+          SELECT person AS unit_key, treatment, version, min(assigned_at) AS assigned_at, min(exposed_at) AS exposed_at
           FROM (
-            SELECT m.person, a.treatment AS had, a.assigned_at,
+            SELECT m.person, a.assigned_at,
               first_value(a.treatment) OVER age AS treatment, first_value(a.version) OVER age AS version,
               CASE WHEN x.exposed_at IS NOT NULL THEN greatest(x.exposed_at, a.assigned_at) END AS exposed_at
             FROM alias m

@@ -11,10 +11,9 @@ SELECT array_agg(unit_key) AS keys, array_agg(value) AS texts FROM (SELECT * FRO
           FROM assignment a
           LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
           WHERE a.run_id = $1 AND NOT EXISTS (SELECT 1 FROM alias m WHERE m.unit_key = a.unit_key)) s UNION ALL SELECT * FROM (
-          SELECT person AS unit_key, treatment, version, min(assigned_at) AS assigned_at,
-            min(exposed_at) FILTER (WHERE had = treatment) AS exposed_at
+          SELECT person AS unit_key, treatment, version, min(assigned_at) AS assigned_at, min(exposed_at) AS exposed_at
           FROM (
-            SELECT m.person, a.treatment AS had, a.assigned_at,
+            SELECT m.person, a.assigned_at,
               first_value(a.treatment) OVER age AS treatment, first_value(a.version) OVER age AS version,
               CASE WHEN x.exposed_at IS NOT NULL THEN greatest(x.exposed_at, a.assigned_at) END AS exposed_at
             FROM alias m
@@ -37,10 +36,9 @@ SELECT array_agg(unit_key) AS keys, array_agg(value) AS texts FROM (SELECT * FRO
             WHERE a.run_id = $1 AND NOT EXISTS (SELECT 1 FROM alias m WHERE m.unit_key = a.unit_key)) s
           UNION ALL
           SELECT p.*, m.unit_key FROM (
-            SELECT person AS unit_key, treatment, version, min(assigned_at) AS assigned_at,
-              min(exposed_at) FILTER (WHERE had = treatment) AS exposed_at
+            SELECT person AS unit_key, treatment, version, min(assigned_at) AS assigned_at, min(exposed_at) AS exposed_at
             FROM (
-              SELECT m.person, a.treatment AS had, a.assigned_at,
+              SELECT m.person, a.assigned_at,
                 first_value(a.treatment) OVER age AS treatment, first_value(a.version) OVER age AS version,
                 CASE WHEN x.exposed_at IS NOT NULL THEN greatest(x.exposed_at, a.assigned_at) END AS exposed_at
               FROM alias m
@@ -62,10 +60,9 @@ SELECT count(*) FILTER (WHERE value <> '') AS known, count(*) AS units FROM (SEL
         FROM assignment a
         LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
         WHERE a.run_id = $1 AND NOT EXISTS (SELECT 1 FROM alias m WHERE m.unit_key = a.unit_key)) s UNION ALL SELECT * FROM (
-        SELECT person AS unit_key, treatment, version, min(assigned_at) AS assigned_at,
-          min(exposed_at) FILTER (WHERE had = treatment) AS exposed_at
+        SELECT person AS unit_key, treatment, version, min(assigned_at) AS assigned_at, min(exposed_at) AS exposed_at
         FROM (
-          SELECT m.person, a.treatment AS had, a.assigned_at,
+          SELECT m.person, a.assigned_at,
             first_value(a.treatment) OVER age AS treatment, first_value(a.version) OVER age AS version,
             CASE WHEN x.exposed_at IS NOT NULL THEN greatest(x.exposed_at, a.assigned_at) END AS exposed_at
           FROM alias m
@@ -88,10 +85,9 @@ SELECT count(*) FILTER (WHERE value <> '') AS known, count(*) AS units FROM (SEL
           WHERE a.run_id = $1 AND NOT EXISTS (SELECT 1 FROM alias m WHERE m.unit_key = a.unit_key)) s
         UNION ALL
         SELECT p.*, m.unit_key FROM (
-          SELECT person AS unit_key, treatment, version, min(assigned_at) AS assigned_at,
-            min(exposed_at) FILTER (WHERE had = treatment) AS exposed_at
+          SELECT person AS unit_key, treatment, version, min(assigned_at) AS assigned_at, min(exposed_at) AS exposed_at
           FROM (
-            SELECT m.person, a.treatment AS had, a.assigned_at,
+            SELECT m.person, a.assigned_at,
               first_value(a.treatment) OVER age AS treatment, first_value(a.version) OVER age AS version,
               CASE WHEN x.exposed_at IS NOT NULL THEN greatest(x.exposed_at, a.assigned_at) END AS exposed_at
             FROM alias m
@@ -123,10 +119,9 @@ FROM (SELECT *, NOT excluded AND ($7::boolean OR NOT conflicting) AS counts FROM
         FROM assignment a
         LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
         WHERE a.run_id = $1 AND NOT EXISTS (SELECT 1 FROM alias m WHERE m.unit_key = a.unit_key)) s UNION ALL SELECT * FROM (
-        SELECT person AS unit_key, treatment, version, min(assigned_at) AS assigned_at,
-          min(exposed_at) FILTER (WHERE had = treatment) AS exposed_at
+        SELECT person AS unit_key, treatment, version, min(assigned_at) AS assigned_at, min(exposed_at) AS exposed_at
         FROM (
-          SELECT m.person, a.treatment AS had, a.assigned_at,
+          SELECT m.person, a.assigned_at,
             first_value(a.treatment) OVER age AS treatment, first_value(a.version) OVER age AS version,
             CASE WHEN x.exposed_at IS NOT NULL THEN greatest(x.exposed_at, a.assigned_at) END AS exposed_at
           FROM alias m
@@ -165,10 +160,9 @@ FROM (SELECT unit_key, treatment, exposed, least(recent, 2000000000)::bigint AS 
                   WHERE a.run_id = $1 AND NOT EXISTS (SELECT 1 FROM alias m WHERE m.unit_key = a.unit_key)) s
                 UNION ALL
                 SELECT p.*, m.unit_key FROM (
-                  SELECT person AS unit_key, treatment, version, min(assigned_at) AS assigned_at,
-                    min(exposed_at) FILTER (WHERE had = treatment) AS exposed_at
+                  SELECT person AS unit_key, treatment, version, min(assigned_at) AS assigned_at, min(exposed_at) AS exposed_at
                   FROM (
-                    SELECT m.person, a.treatment AS had, a.assigned_at,
+                    SELECT m.person, a.assigned_at,
                       first_value(a.treatment) OVER age AS treatment, first_value(a.version) OVER age AS version,
                       CASE WHEN x.exposed_at IS NOT NULL THEN greatest(x.exposed_at, a.assigned_at) END AS exposed_at
                     FROM alias m
@@ -232,10 +226,9 @@ FROM (
                       WHERE a.run_id = $1 AND NOT EXISTS (SELECT 1 FROM alias m WHERE m.unit_key = a.unit_key)) s
                     UNION ALL
                     SELECT p.*, m.unit_key FROM (
-                      SELECT person AS unit_key, treatment, version, min(assigned_at) AS assigned_at,
-                        min(exposed_at) FILTER (WHERE had = treatment) AS exposed_at
+                      SELECT person AS unit_key, treatment, version, min(assigned_at) AS assigned_at, min(exposed_at) AS exposed_at
                       FROM (
-                        SELECT m.person, a.treatment AS had, a.assigned_at,
+                        SELECT m.person, a.assigned_at,
                           first_value(a.treatment) OVER age AS treatment, first_value(a.version) OVER age AS version,
                           CASE WHEN x.exposed_at IS NOT NULL THEN greatest(x.exposed_at, a.assigned_at) END AS exposed_at
                         FROM alias m
@@ -300,10 +293,9 @@ FROM (
                         WHERE a.run_id = $1 AND NOT EXISTS (SELECT 1 FROM alias m WHERE m.unit_key = a.unit_key)) s
                       UNION ALL
                       SELECT p.*, m.unit_key FROM (
-                        SELECT person AS unit_key, treatment, version, min(assigned_at) AS assigned_at,
-                          min(exposed_at) FILTER (WHERE had = treatment) AS exposed_at
+                        SELECT person AS unit_key, treatment, version, min(assigned_at) AS assigned_at, min(exposed_at) AS exposed_at
                         FROM (
-                          SELECT m.person, a.treatment AS had, a.assigned_at,
+                          SELECT m.person, a.assigned_at,
                             first_value(a.treatment) OVER age AS treatment, first_value(a.version) OVER age AS version,
                             CASE WHEN x.exposed_at IS NOT NULL THEN greatest(x.exposed_at, a.assigned_at) END AS exposed_at
                           FROM alias m
@@ -371,10 +363,9 @@ FROM (
                         WHERE a.run_id = $1 AND NOT EXISTS (SELECT 1 FROM alias m WHERE m.unit_key = a.unit_key)) s
                       UNION ALL
                       SELECT p.*, m.unit_key FROM (
-                        SELECT person AS unit_key, treatment, version, min(assigned_at) AS assigned_at,
-                          min(exposed_at) FILTER (WHERE had = treatment) AS exposed_at
+                        SELECT person AS unit_key, treatment, version, min(assigned_at) AS assigned_at, min(exposed_at) AS exposed_at
                         FROM (
-                          SELECT m.person, a.treatment AS had, a.assigned_at,
+                          SELECT m.person, a.assigned_at,
                             first_value(a.treatment) OVER age AS treatment, first_value(a.version) OVER age AS version,
                             CASE WHEN x.exposed_at IS NOT NULL THEN greatest(x.exposed_at, a.assigned_at) END AS exposed_at
                           FROM alias m
@@ -405,10 +396,9 @@ FROM (SELECT coalesce(source0_0.value) AS value FROM (SELECT a.unit_key FROM (SE
         FROM assignment a
         LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
         WHERE a.run_id = $1 AND NOT EXISTS (SELECT 1 FROM alias m WHERE m.unit_key = a.unit_key)) s UNION ALL SELECT * FROM (
-        SELECT person AS unit_key, treatment, version, min(assigned_at) AS assigned_at,
-          min(exposed_at) FILTER (WHERE had = treatment) AS exposed_at
+        SELECT person AS unit_key, treatment, version, min(assigned_at) AS assigned_at, min(exposed_at) AS exposed_at
         FROM (
-          SELECT m.person, a.treatment AS had, a.assigned_at,
+          SELECT m.person, a.assigned_at,
             first_value(a.treatment) OVER age AS treatment, first_value(a.version) OVER age AS version,
             CASE WHEN x.exposed_at IS NOT NULL THEN greatest(x.exposed_at, a.assigned_at) END AS exposed_at
           FROM alias m
@@ -431,10 +421,9 @@ FROM (SELECT coalesce(source0_0.value) AS value FROM (SELECT a.unit_key FROM (SE
           WHERE a.run_id = $1 AND NOT EXISTS (SELECT 1 FROM alias m WHERE m.unit_key = a.unit_key)) s
         UNION ALL
         SELECT p.*, m.unit_key FROM (
-          SELECT person AS unit_key, treatment, version, min(assigned_at) AS assigned_at,
-            min(exposed_at) FILTER (WHERE had = treatment) AS exposed_at
+          SELECT person AS unit_key, treatment, version, min(assigned_at) AS assigned_at, min(exposed_at) AS exposed_at
           FROM (
-            SELECT m.person, a.treatment AS had, a.assigned_at,
+            SELECT m.person, a.assigned_at,
               first_value(a.treatment) OVER age AS treatment, first_value(a.version) OVER age AS version,
               CASE WHEN x.exposed_at IS NOT NULL THEN greatest(x.exposed_at, a.assigned_at) END AS exposed_at
             FROM alias m

@@ -319,14 +319,14 @@ func (im *assignmentImport) rejectInOtherExperiment(ctx context.Context, tx pgx.
 }
 
 const (
-	// importExposuresSQL dates an exposure from the assignment if its rows have no time.
+	// importExposuresSQL dates an exposure from the assignment if its rows have no time. A row with another treatment also counts, because
+	// the treatments must not determine which conflicting units are exposed.
 	importExposuresSQL = `
 INSERT INTO exposure (unit_key, run_id, exposed_at, imported_at)
-SELECT a.unit_key, a.run_id, coalesce(i.at, a.assigned_at), $3::timestamptz
+SELECT DISTINCT ON (a.unit_key) a.unit_key, a.run_id, coalesce(i.at, a.assigned_at) AS exposed_at, $3::timestamptz
 FROM ` + earliestRowsSQL + `
 CROSS JOIN LATERAL (SELECT * FROM assignment WHERE unit_key = i.unit_key AND run_id = $1 LIMIT 1) a
-WHERE a.treatment = i.treatment
-ORDER BY a.unit_key
+ORDER BY a.unit_key, a.treatment <> i.treatment, exposed_at
 ON CONFLICT DO NOTHING`
 
 	// importConflictsSQL returns the staged rows that differ from the stored treatment. It is a separate statement, so that it sees the stored rows.
