@@ -34,7 +34,7 @@ func bySending(a, b OrderTotal) int {
 }
 
 // dropSuperseded removes the totals that were sent before the last version, because a version describes the whole order. A total
-// from the API without a creation stamp may have been delayed, so a version that took effect after the total's timestamp supersedes it too.
+// from the API without a creation stamp may have been delayed, so a version that took effect or was read after the total's timestamp supersedes it too.
 // A total from the API that was sent up to ClockSkew after a change of the order's row only echoes that change.
 func dropSuperseded(totals []OrderTotal) []OrderTotal {
 	var lastVersion, lastChange, rowChange time.Time
@@ -51,7 +51,7 @@ func dropSuperseded(totals []OrderTotal) []OrderTotal {
 	}
 	return slices.DeleteFunc(slices.Clone(totals), func(t OrderTotal) bool {
 		isUnsequenced := t.CreatedAt.IsZero() && t.ValidFrom.IsZero() && !t.IsImported
-		isOutdated := isUnsequenced && t.ItemsTotal > 0 && lastChange.Sub(t.OccurredAt) >= time.Second
+		isOutdated := isUnsequenced && t.ItemsTotal > 0 && max(lastChange.Sub(t.OccurredAt), lastVersion.Sub(t.OccurredAt)) >= time.Second
 		isFileRow := t.IsImported && t.CreatedAt.IsZero()
 		isEcho := t.ItemsTotal > 0 && t.ValidFrom.IsZero() && !isFileRow && !t.sequenceTime().After(rowChange.Add(ClockSkew))
 		return isOutdated || isEcho || t.sequenceTime().Before(lastVersion)

@@ -74,10 +74,14 @@ func TestReport_warnsOfSuspectedDuplicates(t *testing.T) {
 	s.advanceClock(time.Minute)
 	s.importEvents(t, order(users[9], "10", s.now().Sub(at), 105), order(users[9], "10", time.Minute, -20))
 	s.storeRows(order(users[9], "10", time.Hour, -18))
-	purchases.Events, purchases.Undiscounted, purchases.Overruled, purchases.Refunded = 3, 1, 1, 1
+	s.importEvents(t, order(users[20], "11", 0, 100), changedAt(order("account", "11", 0, 60), s.now()))
+	s.importEvents(t, changedAt(order(users[21], "12", 0, 60), at.Add(time.Hour)))
+	s.advanceClock(time.Minute)
+	s.importEvents(t, order(users[21], "12", 2*time.Second, 100)) // A backfill of the original event does not overrule the table.
+	purchases.Events, purchases.Undiscounted, purchases.Overruled, purchases.Refunded, purchases.OtherBuyer = 3, 1, 1, 1, 2
 	expect(purchases, content.SuspectedDuplicates{Event: "rounds", Events: 13, Units: 30})
 	r := s.readCurrentReport()
-	expectText(t, r, `In a sample of 30 units, xpd seems to have 13 events of the type "rounds" from two sources`, "another buyer than the application for 1 order")
+	expectText(t, r, `In a sample of 30 units, xpd seems to have 13 events of the type "rounds" from two sources`, "another buyer than the application for 2 orders")
 	if !slices.Contains(r.Gist().Troubles, "sources overlap") {
 		t.Errorf("the summary has the problems %q", r.Gist().Troubles)
 	}

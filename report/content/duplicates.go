@@ -13,7 +13,7 @@ import (
 type SuspectedDuplicates struct {
 	Event        string `json:"event"`
 	Events       int64  `json:"events,omitempty"`       // The imported events that resemble another event of their user.
-	OtherBuyer   int64  `json:"other_buyer,omitempty"`  // The orders from the API that a file has under another buyer.
+	OtherBuyer   int64  `json:"other_buyer,omitempty"`  // The orders from the API that a table or a file has under another buyer.
 	Undiscounted int64  `json:"undiscounted,omitempty"` // The orders from the API that a table or a file has without their discounts.
 	Overruled    int64  `json:"overruled,omitempty"`    // The orders of a table whose amounts a later purchase event has replaced.
 	Refunded     int64  `json:"refunded,omitempty"`     // The orders that have refunds from two sources.
@@ -27,7 +27,7 @@ func (d SuspectedDuplicates) warnings() (out []string) {
 			"an event twice. Give an order the same ID in all sources. Load a file again, which voids the copies that xpd can identify, and void any other copies.", sample, words.CountNoun(d.Events, "event"), d.Event))
 	}
 	if d.OtherBuyer > 0 {
-		out = append(out, fmt.Sprintf("%s, a file names another buyer than the application for %s. Such an order counts for both buyers. "+
+		out = append(out, fmt.Sprintf("%s, a table or a file names another buyer than the application for %s. Such an order counts for both buyers. "+
 			"Merge the IDs if they belong to one user, or else void the wrong purchase.", sample, words.CountNoun(d.OtherBuyer, "order")))
 	}
 	if d.Undiscounted > 0 {

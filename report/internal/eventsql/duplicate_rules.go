@@ -42,7 +42,7 @@ func (o sampledOrder) has(matches func(*sampledEvent) bool) bool {
 	return slices.ContainsFunc(o, matches)
 }
 
-// hasOtherBuyer reports whether a file has the order under another buyer, and the application has not cancelled it.
+// hasOtherBuyer reports whether a table or a file has the order under another buyer, and the application has not cancelled it.
 func (o sampledOrder) hasOtherBuyer() bool {
 	return o.has(func(e *sampledEvent) bool { return e.HasOtherBuyer }) && !o.has(func(e *sampledEvent) bool { return e.ItemsTotal == 0 })
 }
