@@ -190,12 +190,18 @@ func (p *eventParser) resolveFormat(scannedAll bool) error {
 	return errors.Join(cmp.Or(p.at.resolveFormat(), p.changedAt.resolveFormat()), p.money.resolveFormat(scannedAll))
 }
 
-// normalize rewrites a line's time, amounts and properties so that they are unambiguous in the rejects file.
+// normalize rewrites a line's time, amounts, properties and values so that they are unambiguous in the rejects file.
 func (p *eventParser) normalize(row tabular.Row) {
 	p.at.normalize(row.Fields)
 	p.changedAt.normalize(row.Fields)
 	p.money.normalize(row.Fields)
 	p.properties.normalize(row)
+	for _, c := range p.values {
+		c.normalize(row.Fields)
+	}
+	if p.log != nil && p.log.value != nil {
+		p.log.value.normalize(row.Fields)
+	}
 }
 
 // remarks returns notes for the user about the parsed lines. Keep their wording: package feed/convert matches on

@@ -30,6 +30,7 @@ type moneyColumns struct {
 	unitKnown                  bool                        // the unit of integers is known
 	scannedAll                 bool                        // every line was inspected
 	points, commas             bool                        // whether a decimal point and a decimal comma were seen
+	markDoubt                  markDoubt
 }
 
 const wholeAmountsAdvice = "--whole-amounts minor or major"
@@ -100,6 +101,9 @@ func (m *moneyColumns) inspect(fields []string) bool {
 		amounts[i] = a
 		m.points = m.points || a.Mark == cells.Point
 		m.commas = m.commas || a.Mark == cells.Comma
+		if !a.Zero() {
+			m.markDoubt.inspect(tabular.Trim(fields[index]), a)
+		}
 		switch {
 		case a.Zero():
 		case !a.Whole():
@@ -161,7 +165,7 @@ func discountExceedsTotal(amounts [2]cells.Amount, major bool) bool {
 }
 
 // resolveFormat chooses the decimal mark and, if integers and decimals are mixed, the unit of integers.
-// scannedAll is true if every line was inspected. It returns an error if the unit of integers remains ambiguous.
+// scannedAll is true if every line was inspected. It returns an error if the mark or the unit of integers remains ambiguous.
 func (m *moneyColumns) resolveFormat(scannedAll bool) error {
 	m.scannedAll = scannedAll
 	if m.mark == cells.MarkUnknown && m.points != m.commas {
@@ -170,7 +174,9 @@ func (m *moneyColumns) resolveFormat(scannedAll bool) error {
 			m.mark = cells.Comma
 		}
 	}
-	switch {
+	switch areMinor := m.unitKnown && !m.integersAreMajor; {
+	case m.mark == cells.MarkUnknown && !areMinor && m.markDoubt.err != nil && !m.markDoubt.isDisproved:
+		return fmt.Errorf("%s: %w", m.names[0], m.markDoubt.err)
 	case m.firstPrice != "" && m.firstDecimal == "":
 		return fmt.Errorf("%s: %w", m.names[0], &cells.DoubtError{
 			Text: m.firstPrice, Readings: "in minor units, such as cents, or in major units as its format suggests", Decide: wholeAmountsAdvice,
@@ -263,7 +269,7 @@ func (m *moneyColumns) explainError(column string, err error) error {
 	if errors.Is(err, cells.ErrNotNumber) {
 		return errors.New(column + " must be " + m.describeValidAmount())
 	}
-	if _, ambiguous := errors.AsType[*cells.DoubtError](err); ambiguous {
+	if isAmbiguous(err) {
 		return fmt.Errorf("%s: %w", column, err)
 	}
 	return fmt.Errorf("%s %w", column, err)

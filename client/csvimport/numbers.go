@@ -1,8 +1,10 @@
 package csvimport
 
 import (
+	"errors"
 	"strings"
 
+	"github.com/xpd-platform/xpd/internal/words"
 	"github.com/xpd-platform/xpd/tabular"
 	"github.com/xpd-platform/xpd/tabular/cells"
 )
@@ -42,4 +44,36 @@ func (im *importer[R]) protectNumbers(row tabular.Row) {
 func isPropertyColumn(name string) bool {
 	name = strings.ToLower(tabular.Trim(name))
 	return name == propertiesColumn || strings.HasPrefix(name, propertiesColumn+".") || strings.HasPrefix(name, "property_")
+}
+
+// isAmbiguous reports whether err is about a cell that has two readings.
+func isAmbiguous(err error) bool {
+	_, ok := errors.AsType[*cells.DoubtError](err)
+	return ok
+}
+
+// markDoubt finds an amount column such as DECIMAL(10,3). Each amount of that column, such as 19.990, also reads as a whole number with a
+// thousands separator.
+type markDoubt struct {
+	err         error // about the first amount that is valid in both readings
+	isDisproved bool  // an amount has another form
+}
+
+// inspect examines a nonzero amount, which was parsed from cell.
+func (d *markDoubt) inspect(cell string, a cells.Amount) {
+	last := strings.LastIndexAny(cell, ".,")
+	if d.isDisproved || last < 0 || a.Scale > 0 {
+		d.isDisproved = true
+		return
+	}
+	decimal, err := cells.ParseAmount(cell, cells.Mark(cell[last]), a.Currency)
+	if err != nil || decimal.Scale == 0 {
+		d.isDisproved = true
+		return
+	}
+	if _, err := decimal.Minor(a.Currency, true); err != nil { // Some shops store fractions of a cent, but none store fractions of a yen.
+		d.isDisproved = words.CurrencyDigits(a.Currency) == 0
+	} else if d.err == nil {
+		d.err = &cells.DoubtError{Text: cell, Readings: decimal.String() + " or " + a.String(), Decide: "--decimal-mark point or comma"}
+	}
 }

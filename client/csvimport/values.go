@@ -1,7 +1,6 @@
 package csvimport
 
 import (
-	"errors"
 	"fmt"
 	"math"
 	"strconv"
@@ -52,8 +51,9 @@ func (c *valueColumn) inspect(fields []string) bool {
 	if _, isBool := cells.Bool(cell); c.Bool || isBool || cells.IsAbsent(cell) {
 		return c.Bool
 	}
-	d, err := cells.ParseDecimal(cell, cells.Point)
+	d, err := cells.ParseDecimal(cell, cells.MarkUnknown)
 	if err != nil {
+		c.sawOther = c.sawOther || isAmbiguous(err) && cell != "1.000"
 		return false
 	}
 	c.points = c.points || d.Mark == cells.Point && strings.Contains(cell, ".")
@@ -67,7 +67,7 @@ func (c *valueColumn) inspect(fields []string) bool {
 	default:
 		c.sawOther = true
 	}
-	return c.sawOther && !strings.Contains(cell, ",")
+	return c.sawOther && (c.mark != cells.MarkUnknown || c.points && !c.commas)
 }
 
 // resolveFormat ends the scan. It chooses the decimal mark, and decides whether 0 yields an event.
@@ -107,7 +107,7 @@ func (c *valueColumn) read(fields []string) (value *float64, happened bool, err 
 	case c.Bool:
 		return nil, false, fmt.Errorf("%s must be TRUE or FALSE, 1 or 0", c.Column)
 	}
-	if _, ambiguous := errors.AsType[*cells.DoubtError](err); ambiguous {
+	if isAmbiguous(err) {
 		return nil, false, fmt.Errorf("%s: %w", c.Column, err)
 	}
 	if err != nil || math.IsNaN(v) || math.IsInf(v, 0) {
@@ -118,7 +118,7 @@ func (c *valueColumn) read(fields []string) (value *float64, happened bool, err 
 
 // parseNumber parses a cell with a decimal point, unless the column uses decimal commas.
 func (c *valueColumn) parseNumber(cell string) (float64, error) {
-	if c.mark != cells.Comma {
+	if c.mark == cells.Point || c.mark == cells.MarkUnknown && !c.commas {
 		if v, err := strconv.ParseFloat(cell, 64); err == nil {
 			return v, nil
 		}
@@ -128,4 +128,15 @@ func (c *valueColumn) parseNumber(cell string) (float64, error) {
 		return 0, err
 	}
 	return d.Float()
+}
+
+// normalize rewrites a number whose value depends on the decimal commas of other lines.
+func (c *valueColumn) normalize(fields []string) {
+	cell := tabular.Trim(fields[c.index])
+	if _, err := cells.ParseDecimal(cell, cells.MarkUnknown); c.mark != cells.Comma || !isAmbiguous(err) {
+		return
+	}
+	if d, err := cells.ParseDecimal(cell, c.mark); err == nil {
+		fields[c.index] = cells.Disambiguate(d.String())
+	}
 }
