@@ -91,13 +91,12 @@ func lateChangesSQL(q *Query, s Scope, purchases string) string {
 
 // repeatsTimeSQL is true for an event that takes effect when it is sent; see lateChangesSQL. It needs alikeWindowSQL.
 //
-// A table's time of placing often differs a little from the timestamp of the purchase event. A total therefore also repeats a timestamp that
+// A table's time of placing often differs a little from the timestamp of the purchase event. A total or a refund therefore also repeats a timestamp that
 // is up to experiment.ClockSkew later than its own. A file's row also repeats an earlier timestamp, if no file has stored that total.
 func repeatsTimeSQL(q *Query) string {
 	// A later version has the time of placing too, but the order's first total may arrive after that version.
 	const isLaterVersion = `NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from`
 	within, first := q.Arg(RepeatedWithin, "interval"), `min(sequence_at) FILTER (WHERE items_total >= 0 AND (`+isLaterVersion+`) IS NOT TRUE)`
-	firstAlike := first + ` OVER (alike ORDER BY occurred_at RANGE BETWEEN ` + within + ` PRECEDING AND ` + within + ` FOLLOWING)`
 	skew := q.Arg(experiment.ClockSkew, "interval")
 	firstLater := first + ` OVER (alike ORDER BY occurred_at RANGE BETWEEN ` + within + ` PRECEDING AND ` + skew + ` FOLLOWING)`
 	firstSent := strings.TrimSuffix(first, `)`) + ` AND NOT (` + isFileRowSQL + `)) OVER (alike ORDER BY occurred_at RANGE ` + skew + ` PRECEDING)`
@@ -105,7 +104,7 @@ func repeatsTimeSQL(q *Query) string {
 	together := q.Arg(SentTogetherWithin, "interval")
 	followsFirst, precedesFirst := `sequence_at > `+first+` OVER alike + `+together, `sequence_at < `+first+` OVER alike - `+together
 	return `valid_from IS NULL AND CASE WHEN items_total >= 0 THEN ` + lacksOwnTime + ` AND ` + followsFirst + `
-			ELSE (NOT is_unstamped OR ` + ordertable.NotFromFileSQL + `) AND ` + firstAlike + ` IS NOT NULL AND (` + followsFirst + ` OR ` + precedesFirst + `) END`
+			ELSE (NOT is_unstamped OR ` + ordertable.NotFromFileSQL + `) AND ` + firstLater + ` IS NOT NULL AND (` + followsFirst + ` OR ` + precedesFirst + `) END`
 }
 
 func alikeWindowSQL() string {

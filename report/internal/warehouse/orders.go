@@ -125,7 +125,7 @@ SELECT name FROM (
 	WHERE NOT is_dated AND sent_at > %[2]s AND (sent_at > first_sent + %[3]d OR NOT is_total AND sent_at < first_sent - %[3]d)
 )
 WHERE arrayExists((x, r, a, f) -> a AND (sent_at > r OR NOT is_total)
-		AND x - occurred_at <= if(is_total, %[5]d, %[4]d) AND occurred_at - x <= if(is_total AND is_row AND NOT f, %[5]d, %[4]d), times, sents, are_totals, are_rows)
+		AND x - occurred_at <= %[5]d AND occurred_at - x <= if(is_total AND is_row AND NOT f, %[5]d, %[4]d), times, sents, are_totals, are_rows)
 	AND `+forceReadSQL(`occurred_at, sent_at, is_total, is_row`),
 		purchases, cutoff, eventsql.SentTogetherWithin.Microseconds(), eventsql.RepeatedWithin.Microseconds(), experiment.ClockSkew.Microseconds())
 }
