@@ -48,7 +48,7 @@ func (f fixture) stopExperiment(t *testing.T) experiment.Experiment {
 
 func expectAATest(t *testing.T, r report.Report, hasFailed bool) {
 	t.Helper()
-	answer, outcome := "The A/A test passes", content.OutcomeEven
+	answer, outcome := "The A/A test pass", content.OutcomeEven
 	if hasFailed {
 		answer, outcome = "The A/A test failed", content.OutcomeUntrusted
 	}
@@ -116,4 +116,12 @@ func TestReport_aaTestWhileItRuns(t *testing.T) {
 	}
 	f.importPurchases(t, at, "EUR", units("b", 400))
 	expectAATest(t, f.readReport(t), true)
+}
+
+func TestReport_aaTestAfterTheStop(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	f.startWithBuyers(t, experiment.Definition{AA: true}, 100, 100)
+	f.stopExperiment(t)
+	expectText(t, f.readReport(t), "The A/A test passed:")
 }

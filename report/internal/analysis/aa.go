@@ -44,7 +44,11 @@ func (d *Design) evaluateAATest(r *content.Report) error {
 		r.AATest, r.Answer = content.AAFailed, fmt.Sprintf("The A/A test failed: the treatments are identical, but %s differs significantly between them. "+
 			"Chance alone fails at most %s of A/A tests. Check how events and exposures are sent.", all[0].metric, words.Percent(r.Alpha))
 	default:
-		r.AATest, r.Answer = content.AAPassed, "The A/A test passes so far: no metric differs significantly between the identical treatments"
+		outcome := "passes so far"
+		if !d.e.Run.StoppedAt.IsZero() {
+			outcome = "passed"
+		}
+		r.AATest, r.Answer = content.AAPassed, "The A/A test "+outcome+": no metric differs significantly between the identical treatments"
 		if len(all) > 1 {
 			r.Answer += ", after the correction for " + words.CountNoun(len(all), "comparison")
 		}
