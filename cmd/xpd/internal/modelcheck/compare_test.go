@@ -39,18 +39,26 @@ var checks = []check{
 	{"after-stop", lastRound, content.Settings{AfterStop: 13*day + 12*time.Hour, Tolerance: new(6*time.Hour + 2*time.Minute)}},
 }
 
-// withHistories adds a copy of each check whose tolerance covers the baselines. A wrong baseline changes the CUPED estimates of all
+// withHistory returns a check whose tolerance covers the baselines. A wrong baseline changes the CUPED estimates of all
 // groups, but in such a report it changes only its own group's values.
+func (c check) withHistory() check {
+	c.name, c.settings.Tolerance = c.name+" with history", new(60*day)
+	return c
+}
+
+// withHistories adds the result of withHistory for each check.
 func withHistories(checks []check) []check {
 	all := slices.Clone(checks)
 	for _, c := range checks {
-		if c.round != lateArchiveRound { // A final result has no other settings.
-			c.name, c.settings.Tolerance = c.name+" with history", new(60*day)
-			all = append(all, c)
+		if !c.isFinal() {
+			all = append(all, c.withHistory())
 		}
 	}
 	return all
 }
+
+// isFinal reports whether the check reads a final result, which has no other settings.
+func (c check) isFinal() bool { return c.round == lateArchiveRound }
 
 func (c check) scope() shopmodel.Scope {
 	s := shopmodel.Scope{

@@ -122,7 +122,7 @@ func (f *fixture) play(groups []group, checks []check) (found []mismatch) {
 		f.clock.set(endOfRound(round).Add(2*operatorDelay), time.Microsecond)
 		for _, c := range checks {
 			if c.round == round {
-				found = append(found, f.compare(c, f.addMetrics(c, &checked))...)
+				found = append(found, f.compareAndLocate(c, f.addMetrics(c, &checked))...)
 			}
 			if slices.ContainsFunc(found, mismatch.isLocal) {
 				return found
@@ -130,6 +130,15 @@ func (f *fixture) play(groups []group, checks []check) (found []mismatch) {
 		}
 	}
 	return found
+}
+
+// compareAndLocate looks for the cause of a shared difference in the same data, because a replay may not show the difference again.
+func (f *fixture) compareAndLocate(c check, s subject) []mismatch {
+	found := f.compare(c, s)
+	if len(found) == 0 || c.isFinal() || slices.ContainsFunc(found, mismatch.isLocal) {
+		return found
+	}
+	return append(f.compare(c.withHistory(), s), found...)
 }
 
 // addMetrics gives the experiment all metrics before the last of the default checks, and returns the subject.

@@ -130,7 +130,7 @@ func assignStories(groups []group) (stories []assignedStory) {
 	return stories
 }
 
-// summarize lists the metrics that differ, for each path.
+// summarize lists the metrics that differ, for each path, and the first figures.
 func summarize(found []mismatch) string {
 	var text strings.Builder
 	for _, p := range paths {
@@ -144,6 +144,9 @@ func summarize(found []mismatch) string {
 			fmt.Fprintf(&text, "path %s: %s\n", p.name, strings.Join(keys, ", "))
 		}
 	}
+	for _, m := range found[:min(len(found), maxListedFigures)] {
+		fmt.Fprintf(&text, "%s: %v\n", m.group.treatment, m)
+	}
 	return text.String()
 }
 
@@ -151,9 +154,6 @@ func summarize(found []mismatch) string {
 func narrow(t *testing.T, groups []group, found []mismatch) {
 	t.Helper()
 	engines := chooseEngines(groups[0].senders[0].seed)
-	if !slices.ContainsFunc(found, mismatch.isLocal) {
-		found = append(found, startFixture(t, engines...).play(groups, withHistories(checks))...)
-	}
 	culprit := found[max(0, slices.IndexFunc(found, mismatch.isLocal))]
 	senders := culprit.group.senders
 	if len(senders) > 1 && culprit.isLocal() {
