@@ -17,20 +17,23 @@ import (
 	"github.com/xpd-platform/xpd/client"
 )
 
-// stallingTransport suspends the whole process during the first request, for longer than that request's timeout.
+// stallingTransport suspends the whole process during the first request, for longer than that request's timeout. A retry can
+// start before the overdue timer fires, so requests fail until the test sets resumed.
 type stallingTransport struct {
-	t       *testing.T
-	resumed atomic.Bool
+	t                *testing.T
+	stalled, resumed atomic.Bool
 }
 
-func (s *stallingTransport) RoundTrip(*http.Request) (*http.Response, error) {
+func (s *stallingTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	if s.resumed.Load() {
 		return &http.Response{StatusCode: http.StatusOK, Body: io.NopCloser(strings.NewReader(`{"treatments":[]}`))}, nil
 	}
-	if err := exec.CommandContext(s.t.Context(), "sh", "-c", "kill -STOP $0; sleep 1; kill -CONT $0", strconv.Itoa(os.Getpid())).Run(); err != nil {
-		s.t.Error(err)
+	if !s.stalled.Swap(true) {
+		if err := exec.CommandContext(s.t.Context(), "sh", "-c", "kill -STOP $0; sleep 1; kill -CONT $0", strconv.Itoa(os.Getpid())).Run(); err != nil {
+			s.t.Error(err)
+		}
 	}
-	s.resumed.Store(true)
+	<-r.Context().Done()
 	return nil, errors.New("the request was not written in time")
 }
 
@@ -44,8 +47,9 @@ func TestGiveUp_ignoresAStallOfTheProcess(t *testing.T) {
 		}
 		return
 	}
+	transport := &stallingTransport{t: t}
 	c, err := client.NewWith([]string{"http://a"}, client.Options{
-		HTTP: &http.Client{Transport: &stallingTransport{t: t}}, GiveUp: 500 * time.Millisecond, HedgeAfter: -1,
+		HTTP: &http.Client{Transport: transport}, GiveUp: 500 * time.Millisecond, HedgeAfter: -1,
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -53,6 +57,7 @@ func TestGiveUp_ignoresAStallOfTheProcess(t *testing.T) {
 	if _, err := c.Treatments(t.Context(), client.Unit{Type: "user", ID: "ann"}); !errors.Is(err, client.ErrUnavailable) {
 		t.Errorf("during the stall, Treatments() = %v, want ErrUnavailable", err)
 	}
+	transport.resumed.Store(true)
 	if _, err := c.Treatments(t.Context(), client.Unit{Type: "user", ID: "bob"}); err != nil {
 		t.Errorf("after the stall, Treatments() = %v", err)
 	}
