@@ -242,20 +242,22 @@ type method struct {
 	units   func(sums) int64
 	value   func(sums) (value, variance stats.Number)
 	compare func(control, treatment sums, alpha float64) (*content.Comparison, error)
+
+	weighsByExposure bool // see StoredSource
 }
 
 // methodOf returns the method for m, or false if m's kind is unknown.
 func methodOf(m experiment.Metric) (method, bool) {
 	switch kind := m.Kind.Traits(); {
 	case kind.Share:
-		return method{allUnits, rateOf, compareRates}, true
+		return method{units: allUnits, value: rateOf, compare: compareRates}, true
 	case kind.Additive:
 		if m.Per != "" {
-			return method{func(s sums) int64 { return s.joint.N }, ratioOf, compareRatios}, true
+			return method{units: func(s sums) int64 { return s.joint.N }, value: ratioOf, compare: compareRatios}, true
 		}
-		return method{allUnits, meanOf, compareMeans}, true
+		return method{units: allUnits, value: meanOf, compare: compareMeans}, true
 	case kind.Quantile:
-		return method{func(s sums) int64 { return s.converted }, quantileOf, compareQuantiles}, true
+		return method{units: func(s sums) int64 { return s.converted }, value: quantileOf, compare: compareQuantiles}, true
 	}
 	return method{}, false
 }

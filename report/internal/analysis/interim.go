@@ -230,6 +230,7 @@ func Record(ctx context.Context, s Source, e experiment.Experiment, metrics []ex
 	goals, d := map[string]Goal{}, NewDesign(e, nil)
 	for _, m := range metrics {
 		recorder := recordingSource{s, &Goal{Quantiles: map[int16]CellQuantile{}, MoneyQuantiles: map[string]map[int16]CellQuantile{}}}
+		recorder.goal.LimitsStrata = !weighsByExposure(s, m)
 		if _, err := d.Measure(ctx, recorder, m, d.arms(s.Strata(), counts)); err != nil {
 			return nil, nil, fmt.Errorf("metric %q: %w", m.Key, err)
 		}

@@ -142,6 +142,7 @@ func (d *Design) measureResults(ctx context.Context, s Source, m experiment.Metr
 	}
 	out.LeftOut = excludedEvents(m.Kind.Traits(), rows)
 	out.LeftOut.OpenWindow = immature
+	metricMethod.weighsByExposure = weighsByExposure(s, m)
 	err = d.addResults(&out, metricMethod, currencies(m, rows), rows, caps, arms)
 	return out, err
 }

@@ -91,6 +91,7 @@ func (d *Design) compareQuantilesIn(ctx context.Context, s Source, m experiment.
 		}
 	}
 	metricMethod, _ := methodOf(m)
+	metricMethod.weighsByExposure = weighsByExposure(s, m)
 	results, err := d.compare(metricMethod, m, arms, byStratum)
 	for i, r := range results {
 		if r.Weighted != nil { // the quantiles of strata cannot be merged into an overall quantile

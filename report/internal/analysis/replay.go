@@ -22,6 +22,8 @@ type Goal struct {
 	UnmatchedFilter string `json:"unmatched_filter,omitempty"` // the result of ExplainFilter
 
 	MoneyQuantiles map[string]map[int16]CellQuantile `json:"money_quantiles,omitempty"` // by currency; replaces Quantiles for money
+
+	LimitsStrata bool `json:"limits_strata,omitempty"` // false if an earlier release recorded the goal; see StoredSource
 }
 
 // quantilesIn returns the quantiles in a currency, by cell.
@@ -41,6 +43,13 @@ func (g Goal) countsOpenWindows(m experiment.Metric) bool {
 type StoredSource interface {
 	// CountsOpenWindows reports whether the sums of m include the units whose metric window had not ended.
 	CountsOpenWindows(m experiment.Metric) bool
+	// WeighsByExposure reports whether the result of m keeps the earlier weights of strata, which ignore how many units have data.
+	WeighsByExposure(m experiment.Metric) bool
+}
+
+func weighsByExposure(s Source, m experiment.Metric) bool {
+	stored, ok := s.(StoredSource)
+	return ok && stored.WeighsByExposure(m)
 }
 
 func countsOpenWindows(s Source, m experiment.Metric) bool {
@@ -58,6 +67,8 @@ type recordingSource struct {
 func (n recordingSource) CountsOpenWindows(m experiment.Metric) bool {
 	return countsOpenWindows(n.Source, m)
 }
+
+func (n recordingSource) WeighsByExposure(experiment.Metric) bool { return !n.goal.LimitsStrata }
 
 func (n recordingSource) Mature(ctx context.Context, window time.Duration) ([]Count, error) {
 	units, err := n.Source.Mature(ctx, window)
@@ -104,6 +115,8 @@ type replaySource struct {
 func (replaySource) IsMissing(experiment.Metric) bool { return false }
 
 func (r replaySource) CountsOpenWindows(m experiment.Metric) bool { return r.goal.countsOpenWindows(m) }
+
+func (r replaySource) WeighsByExposure(experiment.Metric) bool { return !r.goal.LimitsStrata }
 
 func (r replaySource) Mature(context.Context, time.Duration) ([]Count, error) {
 	return r.goal.Mature, nil
@@ -152,6 +165,10 @@ func (s recordedSource) IsMissing(m experiment.Metric) bool {
 
 func (s recordedSource) CountsOpenWindows(m experiment.Metric) bool {
 	return s.r.Sums[m.Key].countsOpenWindows(m)
+}
+
+func (s recordedSource) WeighsByExposure(m experiment.Metric) bool {
+	return !s.r.Sums[m.Key].LimitsStrata
 }
 
 func (s recordedSource) Mature(_ context.Context, window time.Duration) ([]Count, error) {

@@ -21,6 +21,8 @@ func (r capRecorder) CountsOpenWindows(m experiment.Metric) bool {
 	return countsOpenWindows(r.Source, m)
 }
 
+func (r capRecorder) WeighsByExposure(m experiment.Metric) bool { return weighsByExposure(r.Source, m) }
+
 func (r capRecorder) Caps(ctx context.Context, m experiment.Metric, exposed int64) (_ Caps, err error) {
 	r.caps[m.Key], err = r.Source.Caps(ctx, m, exposed)
 	return r.caps[m.Key], err

@@ -102,7 +102,7 @@ func stratify(metricMethod method, m experiment.Metric, arms []Arm, control int,
 		w.weights[s] = w.weigh(s, func(arm int) int64 { return arms[arm].unitsByStratum[s] })
 		byData[s] = w.weigh(s, func(arm int) int64 { return metricMethod.units(w.sums(s, arm)) })
 	}
-	if total := floats.Sum(byData); total > 0 {
+	if total := floats.Sum(byData); total > 0 && !metricMethod.weighsByExposure {
 		scale := maxOverweight * floats.Sum(w.weights) / total
 		for s := range byData {
 			w.weights[s] = min(w.weights[s], scale*byData[s])
@@ -132,7 +132,7 @@ func (w *stratifiedSums) weigh(stratum int, countUnits func(arm int) int64) floa
 // findMinUnits returns how many units with data an arm needs in a stratum. Two units give a standard error, but equal values often make
 // that error 0. A ratio or a quantile therefore waits for more units, unless no stratum has that many.
 func (w *stratifiedSums) findMinUnits(arm int) int64 {
-	omitsUnits := w.metric.Per != "" || w.metric.Kind.Traits().Quantile
+	omitsUnits := (w.metric.Per != "" || w.metric.Kind.Traits().Quantile) && !w.method.weighsByExposure
 	for s := range w.byStratum {
 		if omitsUnits && w.method.units(w.sums(s, arm)) >= minUnitsPerArm {
 			return minUnitsPerArm

@@ -90,6 +90,9 @@ type legacySource struct {
 // CountsOpenWindows implements analysis.StoredSource. The aggregates of a funnel include all units.
 func (legacySource) CountsOpenWindows(m experiment.Metric) bool { return m.Kind.Traits().Steps }
 
+// WeighsByExposure implements analysis.StoredSource.
+func (legacySource) WeighsByExposure(experiment.Metric) bool { return true }
+
 func (s legacySource) waitsForWindow(m experiment.Metric) bool {
 	return m.Window != nil && !s.CountsOpenWindows(m)
 }
