@@ -23,13 +23,14 @@ type moneyColumns struct {
 	defaultCurrency                   string     // the currency of all lines, if there is no currency column
 	mark                              cells.Mark // the decimal mark
 
-	firstInteger, firstDecimal string                      // the first nonzero integer and the first nonzero decimal
-	firstPrice                 string                      // the first nonzero integer that is displayed like a price, such as 20 €
-	integersAreMajor           bool                        // integers are in major units
-	evidence                   struct{ major, minor bool } // which unit the data suggests for integers
-	unitKnown                  bool                        // the unit of integers is known
-	scannedAll                 bool                        // every line was inspected
-	points, commas             bool                        // whether a decimal point and a decimal comma were seen
+	firstInteger, firstDecimal string // the first nonzero integer and the first nonzero decimal
+	firstPrice                 string // the first nonzero integer that is displayed like a price, such as 20 €
+	integersAreMajor           bool   // integers are in major units
+	hasDroppedZeros            bool   // a decimal has a single digit, which suggests that integers are in major units
+	mixed                      unitVotes
+	unitKnown                  bool // the unit of integers is known
+	scannedAll                 bool // every line was inspected
+	points, commas             bool // whether a decimal point and a decimal comma were seen
 	markDoubt                  markDoubt
 }
 
@@ -109,15 +110,12 @@ func (m *moneyColumns) inspect(fields []string) bool {
 		case !a.Whole():
 			m.firstDecimal = firstNonEmpty(m.firstDecimal, tabular.Trim(fields[index]))
 			// A single decimal digit shows that trailing zeros were dropped: 1234.5 was 1234.50, so 20 was 20.00.
-			m.evidence.major = m.evidence.major || a.Scale == 1
+			m.hasDroppedZeros = m.hasDroppedZeros || a.Scale == 1
 		default:
 			m.firstInteger = firstNonEmpty(m.firstInteger, tabular.Trim(fields[index]))
 		}
 	}
-	if amounts[0].Digits != "" && amounts[1].Digits != "" {
-		m.evidence.minor = m.evidence.minor || discountExceedsTotal(amounts, true)
-		m.evidence.major = m.evidence.major || discountExceedsTotal(amounts, false)
-	}
+	m.mixed.add(amounts)
 	return false
 }
 
@@ -153,8 +151,25 @@ func firstNonEmpty(known, cell string) string {
 	return cell
 }
 
+// unitVotes counts the lines that have one integer and one decimal as their total and discount, and how many of them suggest each unit for
+// integers. Only a majority decides, because a voucher can exceed the total of a small order.
+type unitVotes struct{ lines, major, minor int }
+
+func (v *unitVotes) add(amounts [2]cells.Amount) {
+	if amounts[0].Zero() || amounts[1].Zero() || amounts[0].Whole() == amounts[1].Whole() {
+		return
+	}
+	v.lines++
+	if discountExceedsTotal(amounts, true) {
+		v.minor++
+	}
+	if discountExceedsTotal(amounts, false) {
+		v.major++
+	}
+}
+
 // discountExceedsTotal reports whether the discount would exceed the total if integers were in major units (or minor
-// units, if major is false). A true result rules that unit out. amounts holds the total and the discount.
+// units, if major is false). A true result speaks against that unit. amounts holds the total and the discount.
 func discountExceedsTotal(amounts [2]cells.Amount, major bool) bool {
 	items, err := amounts[0].Minor(amounts[0].Currency, major)
 	if err != nil || items < 0 {
@@ -174,16 +189,18 @@ func (m *moneyColumns) resolveFormat(scannedAll bool) error {
 			m.mark = cells.Comma
 		}
 	}
-	switch areMinor := m.unitKnown && !m.integersAreMajor; {
-	case m.mark == cells.MarkUnknown && !areMinor && m.markDoubt.err != nil && !m.markDoubt.isDisproved:
-		return fmt.Errorf("%s: %w", m.names[0], m.markDoubt.err)
+	if err := m.markDoubt.explain(m.unitKnown && !m.integersAreMajor); err != nil && m.mark == cells.MarkUnknown {
+		return fmt.Errorf("%s: %w", m.names[0], err)
+	}
+	suggestsMajor, suggestsMinor := m.hasDroppedZeros || 2*m.mixed.major > m.mixed.lines, 2*m.mixed.minor > m.mixed.lines
+	switch {
 	case m.firstPrice != "" && m.firstDecimal == "":
 		return fmt.Errorf("%s: %w", m.names[0], &cells.DoubtError{
 			Text: m.firstPrice, Readings: "in minor units, such as cents, or in major units as its format suggests", Decide: wholeAmountsAdvice,
 		})
 	case m.unitKnown, m.firstDecimal == "":
-	case m.evidence.major != m.evidence.minor:
-		m.integersAreMajor, m.unitKnown = m.evidence.major, true
+	case suggestsMajor != suggestsMinor:
+		m.integersAreMajor, m.unitKnown = suggestsMajor, true
 	case m.firstInteger != "":
 		return m.ambiguityError(m.firstInteger)
 	}

@@ -1,6 +1,7 @@
 package csvimport
 
 import (
+	"cmp"
 	"errors"
 	"strings"
 
@@ -52,28 +53,41 @@ func isAmbiguous(err error) bool {
 	return ok
 }
 
-// markDoubt finds an amount column such as DECIMAL(10,3). Each amount of that column, such as 19.990, also reads as a whole number with a
-// thousands separator.
+// markDoubt finds the amounts that may have three decimal places or a thousands separator. A file without other evidence of its decimal
+// mark is ambiguous if it has a bare number such as 4.125, or if all of its amounts have the form 19,990, as a DECIMAL(10,3) column has.
 type markDoubt struct {
-	err         error // about the first amount that is valid in both readings
-	isDisproved bool  // an amount has another form
+	bare, uniform error // about the first amount of each case
+	isMixed       bool  // an amount has another form
 }
 
 // inspect examines a nonzero amount, which was parsed from cell.
 func (d *markDoubt) inspect(cell string, a cells.Amount) {
 	last := strings.LastIndexAny(cell, ".,")
-	if d.isDisproved || last < 0 || a.Scale > 0 {
-		d.isDisproved = true
+	if last < 0 || a.Scale > 0 {
+		d.isMixed = true
 		return
 	}
 	decimal, err := cells.ParseAmount(cell, cells.Mark(cell[last]), a.Currency)
 	if err != nil || decimal.Scale == 0 {
-		d.isDisproved = true
+		d.isMixed = true
 		return
 	}
-	if _, err := decimal.Minor(a.Currency, true); err != nil { // Some shops store fractions of a cent, but none store fractions of a yen.
-		d.isDisproved = words.CurrencyDigits(a.Currency) == 0
-	} else if d.err == nil {
-		d.err = &cells.DoubtError{Text: cell, Readings: decimal.String() + " or " + a.String(), Decide: "--decimal-mark point or comma"}
+	doubt := &cells.DoubtError{Text: cell, Readings: decimal.String() + " or " + a.String(), Decide: "--decimal-mark point or comma"}
+	hasCents := words.CurrencyDigits(a.Currency) > 0 // Some shops store fractions of a cent, but none store fractions of a yen.
+	if hasCents && strings.Trim(cell, "-.0123456789") == "" {
+		d.bare = cmp.Or[error](d.bare, doubt)
 	}
+	if _, err := decimal.Minor(a.Currency, true); err == nil {
+		d.uniform = cmp.Or[error](d.uniform, doubt)
+	} else if !hasCents {
+		d.isMixed = true
+	}
+}
+
+// explain returns the ambiguity, or nil. areMinor is true if the user has declared whole amounts to be minor units.
+func (d *markDoubt) explain(areMinor bool) error {
+	if d.isMixed || areMinor {
+		return d.bare
+	}
+	return cmp.Or(d.bare, d.uniform)
 }

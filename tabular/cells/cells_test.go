@@ -102,6 +102,10 @@ func TestParseAmount(t *testing.T) {
 		{cell: "(19.99)", currency: "EUR", want: "-19.99 EUR"},
 		{cell: "1000.0", currency: "EUR", want: "10.00 EUR"},
 		{cell: "1,000", currency: "EUR", want: "10.00 EUR"},
+		{cell: "49,-", currency: "EUR", want: "49.00 EUR"},
+		{cell: "CHF 10.–", want: "10.00 CHF"},
+		{cell: "-1.250,-- €", want: "-1,250.00 EUR"},
+		{cell: "49,50-", currency: "EUR", want: "-49.50 EUR"},
 		{cell: "1e3", currency: "EUR", want: "10.00 EUR"},
 		{cell: "20", currency: "EUR", major: true, want: "20.00 EUR"},
 		{cell: "90071992547409.93", currency: "EUR", want: "90,071,992,547,409.93 EUR"},
@@ -140,7 +144,7 @@ func TestParseDecimal(t *testing.T) {
 	t.Parallel()
 	for cell, want := range map[string]string{
 		"4,5": "4.5", "1,234.5": "1234.5", "1.234.567": "1234567", ".5": "0.5", "+4": "4", "−3": "-3", "１２": "12", "1.5E-3": "0.0015",
-		"0.123": "0.123", "12.5-": "-12.5",
+		"0.123": "0.123", "12.5-": "-12.5", "49,-": "49.00",
 	} {
 		d, err := cells.ParseDecimal(cell, cells.MarkUnknown)
 		if err != nil || d.String() != want {

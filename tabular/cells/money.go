@@ -69,7 +69,7 @@ func ParseAmount(cell string, mark Mark, currency string) (Amount, error) {
 	if err := checkSingleNumber(cell); err != nil {
 		return Amount{}, err
 	}
-	number, symbol := cutSymbol(cell)
+	number, symbol := cutSymbol(expandZeroDash(cell))
 	if number == "" {
 		return Amount{}, ErrNotNumber
 	}

@@ -2,6 +2,7 @@ package cells
 
 import (
 	"errors"
+	"regexp"
 	"strconv"
 	"strings"
 )
@@ -44,7 +45,7 @@ func ParseDecimal(cell string, mark Mark) (Decimal, error) {
 			return r - '０' + '0'
 		}
 		return r
-	}, cell)
+	}, expandZeroDash(cell))
 	if inner, ok := strings.CutPrefix(s, "("); ok && strings.HasSuffix(inner, ")") { // Accountants write negative numbers in parentheses.
 		s, d.Negative = strings.TrimSuffix(inner, ")"), true
 	}
@@ -79,6 +80,16 @@ func ParseDecimal(cell string, mark Mark) (Decimal, error) {
 		return d.applyExponent(exponent)
 	}
 	return d, nil
+}
+
+// zeroDash matches the dash that stands for a fraction of zero in prices such as 49,- and CHF 10.–.
+var zeroDash = regexp.MustCompile(`(\d[.,])(?:--?|–|—)(\D*)$`)
+
+func expandZeroDash(cell string) string {
+	if !strings.ContainsAny(cell, "-–—") {
+		return cell
+	}
+	return zeroDash.ReplaceAllString(cell, "${1}00${2}")
 }
 
 // Disambiguate respells a number that has a point as its decimal mark, so that ParseDecimal reads
