@@ -205,3 +205,16 @@ func TestEvents_ownRefundsApplyToStoredRefunds(t *testing.T) {
 	load("C1,ann,2026-01-02T10:01:02Z,-3", "C2,ann,2026-01-02T11:01:02Z,-4")
 	b.expectQuery(`SELECT sum(items_total), count(order_id) FROM event WHERE type = 'purchase'`, "-700,0")
 }
+
+func TestEvents_noteACorrectedOwnRefund(t *testing.T) {
+	t.Parallel()
+	b := newFixture(t)
+	b.startRunner()
+	b.applyFeed(strings.Replace(purchases, "order: o", "order: o, own_refunds: true", 1))
+	load := b.newFeedLoader()
+	load("C1,ann,2026-01-02T10:01:02Z,-5")
+	if notes := load("C1,ann,2026-01-02T10:01:02Z,-5", "C2,ann,2026-01-02T10:01:02Z,-1"); strings.Contains(notes, "both refunds") {
+		t.Errorf("a second credit note got the notes %q", notes)
+	}
+	b.expectContains(load("C1,ann,2026-01-02T10:01:02Z,-6"), "both refunds are subtracted")
+}

@@ -326,7 +326,8 @@ func correctOrders(
 func (b eventBatch) describeRepeatedRefunds(ctx context.Context, tx pgx.Tx) ([]string, error) {
 	var refunds []experiment.Event
 	for _, r := range b.rows {
-		if b.file.IDs != experiment.IDsFromSender && isOrderRefund(r.event) {
+		isOwnRefund := r.event.Order == "" && r.event.ItemsTotal != nil && *r.event.ItemsTotal < 0
+		if b.file.IDs != experiment.IDsFromSender && (isOwnRefund || isOrderRefund(r.event)) {
 			refunds = append(refunds, *r.event)
 		}
 	}
@@ -334,8 +335,12 @@ func (b eventBatch) describeRepeatedRefunds(ctx context.Context, tx pgx.Tx) ([]s
 	if err != nil {
 		return nil, fmt.Errorf("cannot compare refunds with the stored refunds: %w", err)
 	}
-	return describeOrders(repeated, "another refund with the same timestamp is stored, and both refunds are subtracted; "+
-		"if the new refund includes or corrects the earlier refund, void the earlier refund"), nil
+	const text = "another refund with the same timestamp is stored, and both refunds are subtracted; " +
+		"if the new refund includes or corrects the earlier refund, void the earlier refund"
+	if len(repeated) > 0 && repeated[0] == "" {
+		return append(describeOrders(repeated[1:], text), "a refund that counts without an order: "+text), nil
+	}
+	return describeOrders(repeated, text), nil
 }
 
 // describeOrders returns one warning about some orders, or no warning if there are no orders.

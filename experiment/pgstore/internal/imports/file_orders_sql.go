@@ -133,7 +133,7 @@ SELECT ARRAY(
 	SELECT DISTINCT batch.order_id FROM unnest($1::text[], $2::uuid[], $3::timestamptz[], $4::uuid[]) batch (order_id, unit_key, occurred_at, id)
 	CROSS JOIN LATERAL (
 		SELECT e.id FROM event e
-		WHERE e.unit_key = batch.unit_key AND e.occurred_at = batch.occurred_at AND e.order_id = batch.order_id AND e.type = 'purchase' AND e.items_total < 0
+		WHERE e.unit_key = batch.unit_key AND e.occurred_at = batch.occurred_at AND coalesce(e.order_id, '') = batch.order_id AND e.type = 'purchase' AND e.items_total < 0
 		OFFSET 0
 	) stored
 	WHERE stored.id NOT IN (SELECT unnest($4)) AND NOT EXISTS (SELECT FROM event WHERE id = batch.id)
@@ -150,13 +150,14 @@ func findRefundedOrders(ctx context.Context, tx pgx.Tx, orders []*fileOrder) (re
 	return refunded, err
 }
 
-// findRepeatedRefunds returns the orders for which a new refund has the timestamp of a stored refund.
+// findRepeatedRefunds returns the orders for which a new refund has the timestamp of a stored refund. The order "" stands for the refunds
+// without an order ID.
 func findRepeatedRefunds(ctx context.Context, tx pgx.Tx, events []experiment.Event) (repeated []string, err error) {
 	var orders []string
 	var units, ids [][16]byte
 	var times []time.Time
 	for i := range events {
-		if e := &events[i]; e.Order != "" && e.ItemsTotal != nil && *e.ItemsTotal < 0 {
+		if e := &events[i]; e.ItemsTotal != nil && *e.ItemsTotal < 0 {
 			orders, units, times, ids = append(orders, e.Order), append(units, e.Unit.Key()), append(times, e.OccurredAt), append(ids, e.ID)
 		}
 	}
