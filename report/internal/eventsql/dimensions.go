@@ -90,39 +90,45 @@ SELECT count(*) FILTER (WHERE value <> '') AS known, count(*) AS units FROM (`+s
 }
 
 // findPropertySources returns the sources for a name: the attribute that was kept with the assignment, the events' property, and then the
-// attribute from feeds (scheduled imports), including attributes that arrived after the run.
+// attribute from feeds (scheduled imports), including attributes that arrived after the run. An attribute from before the exposure wins against a later event.
 func (s Scope) findPropertySources(ctx context.Context, name string) (sources []valueSource, err error) {
 	if slices.Contains(s.keptAttributes, name) {
 		sources = append(sources, keptAttributeSource(name))
 	}
-	sources = append(sources, propertySource(name, func(s Scope) Scope { return s }))
-	isFed, err := IsAttribute(ctx, s.View, name)
-	if isFed {
-		sources = append(sources, propertySource(name, func(s Scope) Scope {
-			s.events, s.until = attributesAsEventsSQL, nil
-			return s
-		}))
+	ofEvents := func(s Scope) Scope { return s }
+	ofAttributes := func(s Scope) Scope {
+		s.events, s.until = attributesAsEventsSQL, nil
+		return s
 	}
-	return sources, err
+	if isFed, err := IsAttribute(ctx, s.View, name); !isFed {
+		return append(sources, propertySource(name, ofEvents, "")), err
+	}
+	for _, when := range []string{` AND known_at <= exposed`, ""} {
+		sources = append(sources, propertySource(name, ofEvents, when), propertySource(name, ofAttributes, when))
+	}
+	return sources, nil
 }
 
 // attributesAsEventsSQL presents the stored attributes as if they were event properties, so that it can replace the event table.
+// A row has all of a unit's attributes, and applies until replaced_at.
 const attributesAsEventsSQL = `(SELECT unit_key, since AS occurred_at, since AS received_at, attributes AS properties,
-	NULL::smallint AS sender, NULL::text AS order_id, '' AS type FROM unit_attribute)`
+	NULL::smallint AS sender, NULL::text AS order_id, '' AS type,
+	lead(since) OVER (PARTITION BY unit_key ORDER BY since) AS replaced_at FROM unit_attribute)`
 
 // propertySource uses a unit's last value of a property before the exposure, which no treatment can have changed, or else the first value
-// after the exposure. An outcome is treated as after the exposure, even if its timestamp is shortly before. adapt chooses the events.
-func propertySource(name string, adapt func(Scope) Scope) valueSource {
+// after the exposure. An outcome is treated as after the exposure, even if its timestamp is shortly before. adapt chooses the events,
+// and when is an AND condition on their times, or "".
+func propertySource(name string, adapt func(Scope) Scope, when string) valueSource {
 	return valueSource{
 		values: func(q *Query, s Scope) string { // DISTINCT ON is slow in DuckDB, so the events are first reduced to one row for each value.
 			seen := q.shared(`
 			SELECT unit_key, value, known_at > exposed AS is_after,
 				min(` + q.differenceSQL(`greatest(known_at, exposed)`, `least(known_at, exposed)`) + `) AS distance
 			FROM (` + propertyValuesSQL(q, adapt(s), name) + `) e
+			WHERE value <> ''` + when + `
 			GROUP BY 1, 2, 3`)
 			return `
 		SELECT DISTINCT ON (unit_key) unit_key, value FROM ` + seen + ` seen
-		WHERE value <> ''
 		ORDER BY unit_key, is_after, distance, value`
 		},
 		isLate: func(q *Query, s Scope, outcomes []string) string {
@@ -130,7 +136,7 @@ func propertySource(name string, adapt func(Scope) Scope) valueSource {
 			return `
 		SELECT unit_key, bool_and(known_at > exposed OR ` + isOutcome + `) AS value
 		FROM (` + propertyValuesSQL(q, adapt(s), name) + `) seen
-		WHERE value <> ''
+		WHERE value <> ''` + when + `
 		GROUP BY unit_key`
 		},
 	}

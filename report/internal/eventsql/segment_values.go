@@ -9,10 +9,14 @@ import (
 // propertyValuesSQL selects the values of a property that the exposed units had up to the cutoff. The columns are unit_key, exposed, type,
 // value, and known_at, which is the time from which the value was known. Callers must ignore empty strings, which is cheaper after grouping.
 func propertyValuesSQL(q *Query, s Scope, property string) string {
+	isCurrent := ""
+	if s.events != "" { // A feed may have deleted the attribute before the exposure.
+		isCurrent = ` AND (e.replaced_at <= a.exposed) IS NOT TRUE`
+	}
 	sql := `
 			SELECT unit_key, exposed, type, ` + q.propertySQL(property) + ` AS value, occurred_at AS known_at
 			FROM (` + exposedEventsSQL(q, s, eventFilter{}, `, e.type, e.properties`) + `
-				AND e.order_id IS NULL AND e.type NOT LIKE '(%' AND ` + q.hasValueSQL(property) + `) e
+				AND e.order_id IS NULL AND e.type NOT LIKE '(%' AND ` + q.hasValueSQL(property) + isCurrent + `) e
 			WHERE NOT late`
 	if s.events != "" { // Attributes have no orders.
 		return sql

@@ -2,8 +2,8 @@ SET LOCAL synchronous_commit = local;
 
 ANALYZE (SKIP_LOCKED) assignment, exposure;
 
--- $2 = city, $3 = city, $4 = city, $5 = city, $6 = 999.999ms, $7 = 5m0s, $8 = 1ms, $9 = 1µs, $10 = city, $11 = city
-SELECT array_agg(unit_key) AS keys, array_agg(value) AS texts FROM (SELECT * FROM (SELECT unit_key, coalesce(coalesce(source0_0.value, source0_1.value), $12::text) AS value FROM (SELECT a.unit_key FROM (
+-- $2 = city, $3 = city, $4 = city, $5 = city, $6 = 999.999ms, $7 = 5m0s, $8 = 1ms, $9 = 1µs, $10 = city, $11 = city, $12 = city, $13 = city, $14 = city, $15 = city, $16 = 999.999ms, $17 = 5m0s, $18 = 1ms, $19 = 1µs, $20 = city, $21 = city
+SELECT array_agg(unit_key) AS keys, array_agg(value) AS texts FROM (SELECT * FROM (SELECT unit_key, coalesce(coalesce(source0_0.value, source0_1.value, source0_2.value, source0_3.value), $22::text) AS value FROM (SELECT a.unit_key FROM (
         SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
         FROM assignment a
         LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
@@ -55,8 +55,8 @@ SELECT array_agg(unit_key) AS keys, array_agg(value) AS texts FROM (SELECT * FRO
                   PARTITION BY unit_key, order_id ORDER BY sequence_at RANGE BETWEEN $9::interval FOLLOWING AND UNBOUNDED FOLLOWING)
             ) told
             WHERE (replaced_from <= known_at) IS NOT TRUE) ordered) e
+        WHERE value <> '' AND known_at <= exposed
         GROUP BY 1, 2, 3) seen
-      WHERE value <> ''
       ORDER BY unit_key, is_after, distance, value
     ) source0_0 USING (unit_key)
     LEFT JOIN (
@@ -69,7 +69,8 @@ SELECT array_agg(unit_key) AS keys, array_agg(value) AS texts FROM (SELECT * FRO
           FROM (
             SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.type, e.properties
             FROM (SELECT unit_key, since AS occurred_at, since AS received_at, attributes AS properties,
-                NULL::smallint AS sender, NULL::text AS order_id, '' AS type FROM unit_attribute) e JOIN (
+                NULL::smallint AS sender, NULL::text AS order_id, '' AS type,
+                lead(since) OVER (PARTITION BY unit_key ORDER BY since) AS replaced_at FROM unit_attribute) e JOIN (
               SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
                 greatest(a.exposed_at, a.assigned_at) AS exposed
               FROM (SELECT *, unit_key AS id FROM (
@@ -79,17 +80,95 @@ SELECT array_agg(unit_key) AS keys, array_agg(value) AS texts FROM (SELECT * FRO
                   WHERE a.run_id = $1) s) a
               WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
             WHERE true
-              AND e.order_id IS NULL AND e.type NOT LIKE '(%' AND e.properties ->> $11::text IS NOT NULL) e
+              AND e.order_id IS NULL AND e.type NOT LIKE '(%' AND e.properties ->> $11::text IS NOT NULL AND (e.replaced_at <= a.exposed) IS NOT TRUE) e
           WHERE NOT late) e
+        WHERE value <> '' AND known_at <= exposed
         GROUP BY 1, 2, 3) seen
-      WHERE value <> ''
       ORDER BY unit_key, is_after, distance, value
-    ) source0_1 USING (unit_key)) g LIMIT 2000000) listed;
+    ) source0_1 USING (unit_key)
+    LEFT JOIN (
+      SELECT DISTINCT ON (unit_key) unit_key, value FROM (
+        SELECT unit_key, value, known_at > exposed AS is_after,
+          min(least(greatest(greatest(known_at, exposed), '1000-01-01T00:00:00Z'::timestamptz), '9999-01-01T00:00:00Z'::timestamptz) - least(greatest(least(known_at, exposed), '1000-01-01T00:00:00Z'::timestamptz), '9999-01-01T00:00:00Z'::timestamptz)) AS distance
+        FROM (
+          SELECT unit_key, exposed, type, (CASE jsonb_typeof(e.properties -> $12::text) WHEN 'number' THEN trim_scale((e.properties -> $12::text)::numeric)::text
+              ELSE e.properties ->> $12::text END) COLLATE "C" AS value, occurred_at AS known_at
+          FROM (
+            SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.type, e.properties
+            FROM event e JOIN (
+              SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
+                greatest(a.exposed_at, a.assigned_at) AS exposed
+              FROM (SELECT *, unit_key AS id FROM (
+                  SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
+                  FROM assignment a
+                  LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
+                  WHERE a.run_id = $1) s) a
+              WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
+            WHERE true
+              AND e.order_id IS NULL AND e.type NOT LIKE '(%' AND e.properties ->> $13::text IS NOT NULL) e
+          WHERE NOT late UNION ALL SELECT * FROM (
+            SELECT unit_key, exposed, 'purchase' AS type, value, known_at
+            FROM (
+              SELECT *, min(valid_from) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER sent_later AS replaced_from
+              FROM (
+                SELECT *, CASE WHEN valid_from IS NULL AND CASE WHEN items_total >= 0 THEN (sequence_at > min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER (alike ORDER BY occurred_at RANGE BETWEEN $16::interval PRECEDING AND $17::interval FOLLOWING) OR is_unstamped AND NOT (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0') AND NOT (substr(id::text, 15, 1) = '5' AND substr(id::text, 20, 1) = '1') AND sequence_at > min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE AND NOT (is_unstamped AND NOT (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0') AND NOT (substr(id::text, 15, 1) = '5' AND substr(id::text, 20, 1) = '1'))) OVER (alike ORDER BY occurred_at RANGE $17::interval PRECEDING)) IS TRUE AND sequence_at > min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER alike + $18::interval
+                  ELSE (NOT is_unstamped OR (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0')) AND min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER (alike ORDER BY occurred_at RANGE BETWEEN $16::interval PRECEDING AND $17::interval FOLLOWING) IS NOT NULL AND (sequence_at > min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER alike + $18::interval OR sequence_at < min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER alike - $18::interval) END THEN sequence_at ELSE coalesce(valid_from, occurred_at) END AS known_at
+                FROM (
+                  SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, false AS out_of_range, e.id, coalesce(e.created_at, e.received_at) AS sequence_at, e.created_at IS NULL AS is_unstamped, e.valid_from,
+                    e.items_total, e.discounts, e.currency, e.order_id, e.sender, CASE WHEN e.properties ->> $14::text IS NOT NULL THEN (CASE jsonb_typeof(e.properties -> $15::text) WHEN 'number' THEN trim_scale((e.properties -> $15::text)::numeric)::text
+                      ELSE e.properties ->> $15::text END) COLLATE "C" END AS value
+                  FROM event e JOIN (
+                    SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
+                      greatest(a.exposed_at, a.assigned_at) AS exposed
+                    FROM (SELECT *, unit_key AS id FROM (
+                        SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
+                        FROM assignment a
+                        LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
+                        WHERE a.run_id = $1) s) a
+                    WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
+                  WHERE e.type = 'purchase' AND e.order_id IS NOT NULL) purchase
+                WINDOW alike AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, coalesce(sender, 1))) dated
+              WHERE value <> '' AND NOT late AND NOT (false)
+              WINDOW sent_later AS (
+                  PARTITION BY unit_key, order_id ORDER BY sequence_at RANGE BETWEEN $19::interval FOLLOWING AND UNBOUNDED FOLLOWING)
+            ) told
+            WHERE (replaced_from <= known_at) IS NOT TRUE) ordered) e
+        WHERE value <> ''
+        GROUP BY 1, 2, 3) seen
+      ORDER BY unit_key, is_after, distance, value
+    ) source0_2 USING (unit_key)
+    LEFT JOIN (
+      SELECT DISTINCT ON (unit_key) unit_key, value FROM (
+        SELECT unit_key, value, known_at > exposed AS is_after,
+          min(least(greatest(greatest(known_at, exposed), '1000-01-01T00:00:00Z'::timestamptz), '9999-01-01T00:00:00Z'::timestamptz) - least(greatest(least(known_at, exposed), '1000-01-01T00:00:00Z'::timestamptz), '9999-01-01T00:00:00Z'::timestamptz)) AS distance
+        FROM (
+          SELECT unit_key, exposed, type, (CASE jsonb_typeof(e.properties -> $20::text) WHEN 'number' THEN trim_scale((e.properties -> $20::text)::numeric)::text
+              ELSE e.properties ->> $20::text END) COLLATE "C" AS value, occurred_at AS known_at
+          FROM (
+            SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.type, e.properties
+            FROM (SELECT unit_key, since AS occurred_at, since AS received_at, attributes AS properties,
+                NULL::smallint AS sender, NULL::text AS order_id, '' AS type,
+                lead(since) OVER (PARTITION BY unit_key ORDER BY since) AS replaced_at FROM unit_attribute) e JOIN (
+              SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
+                greatest(a.exposed_at, a.assigned_at) AS exposed
+              FROM (SELECT *, unit_key AS id FROM (
+                  SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
+                  FROM assignment a
+                  LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
+                  WHERE a.run_id = $1) s) a
+              WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
+            WHERE true
+              AND e.order_id IS NULL AND e.type NOT LIKE '(%' AND e.properties ->> $21::text IS NOT NULL AND (e.replaced_at <= a.exposed) IS NOT TRUE) e
+          WHERE NOT late) e
+        WHERE value <> ''
+        GROUP BY 1, 2, 3) seen
+      ORDER BY unit_key, is_after, distance, value
+    ) source0_3 USING (unit_key)) g LIMIT 2000000) listed;
 
 SELECT ARRAY(SELECT unit_key FROM exposure WHERE run_id = $1 LIMIT $2);
 
--- $3 = city, $5 = city, $6 = city, $7 = city, $8 = 999.999ms, $9 = 5m0s, $10 = 1ms, $12 = 1µs, $13 = city, $15 = city
-SELECT array_agg(unit_key) AS keys, array_agg(value) AS texts FROM (SELECT * FROM (SELECT unit_key, coalesce(coalesce(source0_0.value, source0_1.value), $16::text) AS value FROM (SELECT a.unit_key FROM (
+-- $3 = city, $5 = city, $6 = city, $7 = city, $8 = 999.999ms, $9 = 5m0s, $10 = 1ms, $12 = 1µs, $13 = city, $15 = city, $16 = city, $18 = city, $19 = city, $20 = city, $21 = 999.999ms, $22 = 5m0s, $23 = 1ms, $25 = 1µs, $26 = city, $28 = city
+SELECT array_agg(unit_key) AS keys, array_agg(value) AS texts FROM (SELECT * FROM (SELECT unit_key, coalesce(coalesce(source0_0.value, source0_1.value, source0_2.value, source0_3.value), $29::text) AS value FROM (SELECT a.unit_key FROM (
         SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
         FROM assignment a
         LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
@@ -141,8 +220,8 @@ SELECT array_agg(unit_key) AS keys, array_agg(value) AS texts FROM (SELECT * FRO
                   PARTITION BY unit_key, order_id ORDER BY sequence_at RANGE BETWEEN $12::interval FOLLOWING AND UNBOUNDED FOLLOWING)
             ) told
             WHERE (replaced_from <= known_at) IS NOT TRUE) ordered) e
+        WHERE value <> '' AND known_at <= exposed
         GROUP BY 1, 2, 3) seen
-      WHERE value <> ''
       ORDER BY unit_key, is_after, distance, value
     ) source0_0 USING (unit_key)
     LEFT JOIN (
@@ -155,7 +234,8 @@ SELECT array_agg(unit_key) AS keys, array_agg(value) AS texts FROM (SELECT * FRO
           FROM (
             SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.type, e.properties
             FROM (SELECT unit_key, since AS occurred_at, since AS received_at, attributes AS properties,
-                NULL::smallint AS sender, NULL::text AS order_id, '' AS type FROM unit_attribute) e JOIN (
+                NULL::smallint AS sender, NULL::text AS order_id, '' AS type,
+                lead(since) OVER (PARTITION BY unit_key ORDER BY since) AS replaced_at FROM unit_attribute) e JOIN (
               SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
                 greatest(a.exposed_at, a.assigned_at) AS exposed
               FROM (SELECT *, unit_key AS id FROM (
@@ -165,12 +245,90 @@ SELECT array_agg(unit_key) AS keys, array_agg(value) AS texts FROM (SELECT * FRO
                   WHERE a.run_id = $1) s) a
               WHERE a.exposed_at IS NOT NULL AND a.unit_key = ANY ($14::uuid[]) AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
             WHERE true
-              AND e.order_id IS NULL AND e.type NOT LIKE '(%' AND e.properties ->> $15::text IS NOT NULL) e
+              AND e.order_id IS NULL AND e.type NOT LIKE '(%' AND e.properties ->> $15::text IS NOT NULL AND (e.replaced_at <= a.exposed) IS NOT TRUE) e
           WHERE NOT late) e
+        WHERE value <> '' AND known_at <= exposed
         GROUP BY 1, 2, 3) seen
-      WHERE value <> ''
       ORDER BY unit_key, is_after, distance, value
-    ) source0_1 USING (unit_key)) g LIMIT 2000000) listed;
+    ) source0_1 USING (unit_key)
+    LEFT JOIN (
+      SELECT DISTINCT ON (unit_key) unit_key, value FROM (
+        SELECT unit_key, value, known_at > exposed AS is_after,
+          min(least(greatest(greatest(known_at, exposed), '1000-01-01T00:00:00Z'::timestamptz), '9999-01-01T00:00:00Z'::timestamptz) - least(greatest(least(known_at, exposed), '1000-01-01T00:00:00Z'::timestamptz), '9999-01-01T00:00:00Z'::timestamptz)) AS distance
+        FROM (
+          SELECT unit_key, exposed, type, (CASE jsonb_typeof(e.properties -> $16::text) WHEN 'number' THEN trim_scale((e.properties -> $16::text)::numeric)::text
+              ELSE e.properties ->> $16::text END) COLLATE "C" AS value, occurred_at AS known_at
+          FROM (
+            SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.type, e.properties
+            FROM event e JOIN (
+              SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
+                greatest(a.exposed_at, a.assigned_at) AS exposed
+              FROM (SELECT *, unit_key AS id FROM (
+                  SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
+                  FROM assignment a
+                  LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
+                  WHERE a.run_id = $1) s) a
+              WHERE a.exposed_at IS NOT NULL AND a.unit_key = ANY ($17::uuid[]) AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
+            WHERE true
+              AND e.order_id IS NULL AND e.type NOT LIKE '(%' AND e.properties ->> $18::text IS NOT NULL) e
+          WHERE NOT late UNION ALL SELECT * FROM (
+            SELECT unit_key, exposed, 'purchase' AS type, value, known_at
+            FROM (
+              SELECT *, min(valid_from) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER sent_later AS replaced_from
+              FROM (
+                SELECT *, CASE WHEN valid_from IS NULL AND CASE WHEN items_total >= 0 THEN (sequence_at > min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER (alike ORDER BY occurred_at RANGE BETWEEN $21::interval PRECEDING AND $22::interval FOLLOWING) OR is_unstamped AND NOT (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0') AND NOT (substr(id::text, 15, 1) = '5' AND substr(id::text, 20, 1) = '1') AND sequence_at > min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE AND NOT (is_unstamped AND NOT (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0') AND NOT (substr(id::text, 15, 1) = '5' AND substr(id::text, 20, 1) = '1'))) OVER (alike ORDER BY occurred_at RANGE $22::interval PRECEDING)) IS TRUE AND sequence_at > min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER alike + $23::interval
+                  ELSE (NOT is_unstamped OR (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0')) AND min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER (alike ORDER BY occurred_at RANGE BETWEEN $21::interval PRECEDING AND $22::interval FOLLOWING) IS NOT NULL AND (sequence_at > min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER alike + $23::interval OR sequence_at < min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER alike - $23::interval) END THEN sequence_at ELSE coalesce(valid_from, occurred_at) END AS known_at
+                FROM (
+                  SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, false AS out_of_range, e.id, coalesce(e.created_at, e.received_at) AS sequence_at, e.created_at IS NULL AS is_unstamped, e.valid_from,
+                    e.items_total, e.discounts, e.currency, e.order_id, e.sender, CASE WHEN e.properties ->> $19::text IS NOT NULL THEN (CASE jsonb_typeof(e.properties -> $20::text) WHEN 'number' THEN trim_scale((e.properties -> $20::text)::numeric)::text
+                      ELSE e.properties ->> $20::text END) COLLATE "C" END AS value
+                  FROM event e JOIN (
+                    SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
+                      greatest(a.exposed_at, a.assigned_at) AS exposed
+                    FROM (SELECT *, unit_key AS id FROM (
+                        SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
+                        FROM assignment a
+                        LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
+                        WHERE a.run_id = $1) s) a
+                    WHERE a.exposed_at IS NOT NULL AND a.unit_key = ANY ($24::uuid[]) AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
+                  WHERE e.type = 'purchase' AND e.order_id IS NOT NULL) purchase
+                WINDOW alike AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, coalesce(sender, 1))) dated
+              WHERE value <> '' AND NOT late AND NOT (false)
+              WINDOW sent_later AS (
+                  PARTITION BY unit_key, order_id ORDER BY sequence_at RANGE BETWEEN $25::interval FOLLOWING AND UNBOUNDED FOLLOWING)
+            ) told
+            WHERE (replaced_from <= known_at) IS NOT TRUE) ordered) e
+        WHERE value <> ''
+        GROUP BY 1, 2, 3) seen
+      ORDER BY unit_key, is_after, distance, value
+    ) source0_2 USING (unit_key)
+    LEFT JOIN (
+      SELECT DISTINCT ON (unit_key) unit_key, value FROM (
+        SELECT unit_key, value, known_at > exposed AS is_after,
+          min(least(greatest(greatest(known_at, exposed), '1000-01-01T00:00:00Z'::timestamptz), '9999-01-01T00:00:00Z'::timestamptz) - least(greatest(least(known_at, exposed), '1000-01-01T00:00:00Z'::timestamptz), '9999-01-01T00:00:00Z'::timestamptz)) AS distance
+        FROM (
+          SELECT unit_key, exposed, type, (CASE jsonb_typeof(e.properties -> $26::text) WHEN 'number' THEN trim_scale((e.properties -> $26::text)::numeric)::text
+              ELSE e.properties ->> $26::text END) COLLATE "C" AS value, occurred_at AS known_at
+          FROM (
+            SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.type, e.properties
+            FROM (SELECT unit_key, since AS occurred_at, since AS received_at, attributes AS properties,
+                NULL::smallint AS sender, NULL::text AS order_id, '' AS type,
+                lead(since) OVER (PARTITION BY unit_key ORDER BY since) AS replaced_at FROM unit_attribute) e JOIN (
+              SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
+                greatest(a.exposed_at, a.assigned_at) AS exposed
+              FROM (SELECT *, unit_key AS id FROM (
+                  SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
+                  FROM assignment a
+                  LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
+                  WHERE a.run_id = $1) s) a
+              WHERE a.exposed_at IS NOT NULL AND a.unit_key = ANY ($27::uuid[]) AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
+            WHERE true
+              AND e.order_id IS NULL AND e.type NOT LIKE '(%' AND e.properties ->> $28::text IS NOT NULL AND (e.replaced_at <= a.exposed) IS NOT TRUE) e
+          WHERE NOT late) e
+        WHERE value <> ''
+        GROUP BY 1, 2, 3) seen
+      ORDER BY unit_key, is_after, distance, value
+    ) source0_3 USING (unit_key)) g LIMIT 2000000) listed;
 
 SELECT treatment, version, segment,
   count(*) FILTER (WHERE counts) AS assigned,
@@ -446,13 +604,13 @@ FROM (
   GROUP BY cell, value
   WINDOW ascending AS (PARTITION BY cell ORDER BY value)) ranked GROUP BY cell;
 
--- $3 = 1m0s, $4 = city, $6 = city, $7 = city, $8 = city, $9 = 999.999ms, $10 = 5m0s, $11 = 1ms, $13 = 1µs, $15 = 1m0s, $16 = city, $18 = city
+-- $3 = 1m0s, $4 = city, $6 = city, $7 = city, $8 = city, $9 = 999.999ms, $10 = 5m0s, $11 = 1ms, $13 = 1µs, $15 = 1m0s, $16 = city, $18 = city, $20 = 1m0s, $21 = city, $23 = city, $24 = city, $25 = city, $26 = 999.999ms, $27 = 5m0s, $28 = 1ms, $30 = 1µs, $32 = 1m0s, $33 = city, $35 = city
 SELECT count(*) AS units, count(value) AS known, count(*) FILTER (WHERE value) AS after_exposure
-FROM (SELECT coalesce(source0_0.value, source0_1.value) AS value FROM (SELECT a.unit_key FROM (
+FROM (SELECT coalesce(source0_0.value, source0_1.value, source0_2.value, source0_3.value) AS value FROM (SELECT a.unit_key FROM (
       SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
       FROM assignment a
       LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
-      WHERE a.run_id = $1) a WHERE a.exposed_at IS NOT NULL AND a.unit_key < $19::uuid AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) unit
+      WHERE a.run_id = $1) a WHERE a.exposed_at IS NOT NULL AND a.unit_key < $36::uuid AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) unit
   LEFT JOIN (
     SELECT unit_key, bool_and(known_at > exposed OR type = ANY ($2::text[]) AND known_at >= exposed - $3::interval) AS value
     FROM (
@@ -498,7 +656,7 @@ FROM (SELECT coalesce(source0_0.value, source0_1.value) AS value FROM (SELECT a.
               PARTITION BY unit_key, order_id ORDER BY sequence_at RANGE BETWEEN $13::interval FOLLOWING AND UNBOUNDED FOLLOWING)
         ) told
         WHERE (replaced_from <= known_at) IS NOT TRUE) ordered) seen
-    WHERE value <> ''
+    WHERE value <> '' AND known_at <= exposed
     GROUP BY unit_key
   ) source0_0 USING (unit_key)
   LEFT JOIN (
@@ -509,7 +667,8 @@ FROM (SELECT coalesce(source0_0.value, source0_1.value) AS value FROM (SELECT a.
       FROM (
         SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.type, e.properties
         FROM (SELECT unit_key, since AS occurred_at, since AS received_at, attributes AS properties,
-            NULL::smallint AS sender, NULL::text AS order_id, '' AS type FROM unit_attribute) e JOIN (
+            NULL::smallint AS sender, NULL::text AS order_id, '' AS type,
+            lead(since) OVER (PARTITION BY unit_key ORDER BY since) AS replaced_at FROM unit_attribute) e JOIN (
           SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
             greatest(a.exposed_at, a.assigned_at) AS exposed
           FROM (SELECT *, unit_key AS id FROM (
@@ -519,8 +678,80 @@ FROM (SELECT coalesce(source0_0.value, source0_1.value) AS value FROM (SELECT a.
               WHERE a.run_id = $1) s) a
           WHERE a.exposed_at IS NOT NULL AND a.unit_key < $17::uuid AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
         WHERE true
-          AND e.order_id IS NULL AND e.type NOT LIKE '(%' AND e.properties ->> $18::text IS NOT NULL) e
+          AND e.order_id IS NULL AND e.type NOT LIKE '(%' AND e.properties ->> $18::text IS NOT NULL AND (e.replaced_at <= a.exposed) IS NOT TRUE) e
+      WHERE NOT late) seen
+    WHERE value <> '' AND known_at <= exposed
+    GROUP BY unit_key
+  ) source0_1 USING (unit_key)
+  LEFT JOIN (
+    SELECT unit_key, bool_and(known_at > exposed OR type = ANY ($19::text[]) AND known_at >= exposed - $20::interval) AS value
+    FROM (
+      SELECT unit_key, exposed, type, (CASE jsonb_typeof(e.properties -> $21::text) WHEN 'number' THEN trim_scale((e.properties -> $21::text)::numeric)::text
+          ELSE e.properties ->> $21::text END) COLLATE "C" AS value, occurred_at AS known_at
+      FROM (
+        SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.type, e.properties
+        FROM event e JOIN (
+          SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
+            greatest(a.exposed_at, a.assigned_at) AS exposed
+          FROM (SELECT *, unit_key AS id FROM (
+              SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
+              FROM assignment a
+              LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
+              WHERE a.run_id = $1) s) a
+          WHERE a.exposed_at IS NOT NULL AND a.unit_key < $22::uuid AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
+        WHERE true
+          AND e.order_id IS NULL AND e.type NOT LIKE '(%' AND e.properties ->> $23::text IS NOT NULL) e
+      WHERE NOT late UNION ALL SELECT * FROM (
+        SELECT unit_key, exposed, 'purchase' AS type, value, known_at
+        FROM (
+          SELECT *, min(valid_from) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER sent_later AS replaced_from
+          FROM (
+            SELECT *, CASE WHEN valid_from IS NULL AND CASE WHEN items_total >= 0 THEN (sequence_at > min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER (alike ORDER BY occurred_at RANGE BETWEEN $26::interval PRECEDING AND $27::interval FOLLOWING) OR is_unstamped AND NOT (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0') AND NOT (substr(id::text, 15, 1) = '5' AND substr(id::text, 20, 1) = '1') AND sequence_at > min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE AND NOT (is_unstamped AND NOT (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0') AND NOT (substr(id::text, 15, 1) = '5' AND substr(id::text, 20, 1) = '1'))) OVER (alike ORDER BY occurred_at RANGE $27::interval PRECEDING)) IS TRUE AND sequence_at > min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER alike + $28::interval
+              ELSE (NOT is_unstamped OR (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0')) AND min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER (alike ORDER BY occurred_at RANGE BETWEEN $26::interval PRECEDING AND $27::interval FOLLOWING) IS NOT NULL AND (sequence_at > min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER alike + $28::interval OR sequence_at < min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER alike - $28::interval) END THEN sequence_at ELSE coalesce(valid_from, occurred_at) END AS known_at
+            FROM (
+              SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, false AS out_of_range, e.id, coalesce(e.created_at, e.received_at) AS sequence_at, e.created_at IS NULL AS is_unstamped, e.valid_from,
+                e.items_total, e.discounts, e.currency, e.order_id, e.sender, CASE WHEN e.properties ->> $24::text IS NOT NULL THEN (CASE jsonb_typeof(e.properties -> $25::text) WHEN 'number' THEN trim_scale((e.properties -> $25::text)::numeric)::text
+                  ELSE e.properties ->> $25::text END) COLLATE "C" END AS value
+              FROM event e JOIN (
+                SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
+                  greatest(a.exposed_at, a.assigned_at) AS exposed
+                FROM (SELECT *, unit_key AS id FROM (
+                    SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
+                    FROM assignment a
+                    LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
+                    WHERE a.run_id = $1) s) a
+                WHERE a.exposed_at IS NOT NULL AND a.unit_key < $29::uuid AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
+              WHERE e.type = 'purchase' AND e.order_id IS NOT NULL) purchase
+            WINDOW alike AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, coalesce(sender, 1))) dated
+          WHERE value <> '' AND NOT late AND NOT (false)
+          WINDOW sent_later AS (
+              PARTITION BY unit_key, order_id ORDER BY sequence_at RANGE BETWEEN $30::interval FOLLOWING AND UNBOUNDED FOLLOWING)
+        ) told
+        WHERE (replaced_from <= known_at) IS NOT TRUE) ordered) seen
+    WHERE value <> ''
+    GROUP BY unit_key
+  ) source0_2 USING (unit_key)
+  LEFT JOIN (
+    SELECT unit_key, bool_and(known_at > exposed OR type = ANY ($31::text[]) AND known_at >= exposed - $32::interval) AS value
+    FROM (
+      SELECT unit_key, exposed, type, (CASE jsonb_typeof(e.properties -> $33::text) WHEN 'number' THEN trim_scale((e.properties -> $33::text)::numeric)::text
+          ELSE e.properties ->> $33::text END) COLLATE "C" AS value, occurred_at AS known_at
+      FROM (
+        SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.type, e.properties
+        FROM (SELECT unit_key, since AS occurred_at, since AS received_at, attributes AS properties,
+            NULL::smallint AS sender, NULL::text AS order_id, '' AS type,
+            lead(since) OVER (PARTITION BY unit_key ORDER BY since) AS replaced_at FROM unit_attribute) e JOIN (
+          SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
+            greatest(a.exposed_at, a.assigned_at) AS exposed
+          FROM (SELECT *, unit_key AS id FROM (
+              SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
+              FROM assignment a
+              LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
+              WHERE a.run_id = $1) s) a
+          WHERE a.exposed_at IS NOT NULL AND a.unit_key < $34::uuid AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
+        WHERE true
+          AND e.order_id IS NULL AND e.type NOT LIKE '(%' AND e.properties ->> $35::text IS NOT NULL AND (e.replaced_at <= a.exposed) IS NOT TRUE) e
       WHERE NOT late) seen
     WHERE value <> ''
     GROUP BY unit_key
-  ) source0_1 USING (unit_key)) timing;
+  ) source0_3 USING (unit_key)) timing;

@@ -51,8 +51,8 @@ SELECT array_agg(unit_key) AS keys, array_agg(value) AS texts FROM (SELECT * FRO
                   PARTITION BY unit_key, order_id ORDER BY sequence_at RANGE BETWEEN $9::interval FOLLOWING AND UNBOUNDED FOLLOWING)
             ) told
             WHERE (replaced_from <= known_at) IS NOT TRUE) ordered) e
+        WHERE value <> ''
         GROUP BY 1, 2, 3) seen
-      WHERE value <> ''
       ORDER BY unit_key, is_after, distance, value
     ) source0_0 USING (unit_key)) g LIMIT 2000000) listed;
 
