@@ -218,3 +218,9 @@ func TestEvents_noteACorrectedOwnRefund(t *testing.T) {
 	}
 	b.expectContains(load("C1,ann,2026-01-02T10:01:02Z,-6"), "both refunds are subtracted")
 }
+
+func TestEvents_noteTotalsOfZeroWithoutAnOrderID(t *testing.T) {
+	t.Parallel()
+	b := newFixture(t)
+	b.expectContains(b.newImportLoader()(",ann,2026-01-02T10:01:02Z,0.00"), "counts as a free order")
+}

@@ -61,18 +61,21 @@ SELECT ARRAY(
 
 // warnOfFreeOrders returns a warning on the stored batch's totals of 0 that cancel nothing. A table often gives its cancelled orders such a total.
 func (b eventBatch) warnOfFreeOrders(ctx context.Context, tx pgx.Tx) ([]string, error) {
-	var orders, free []string
+	var orders, free, notes []string
 	var units [][16]byte
 	for _, r := range b.rows {
+		if r.event.Order == "" && r.event.ItemsTotal != nil && *r.event.ItemsTotal == 0 {
+			notes = []string{"a row with a total of 0 and no order ID counts as a free order, and makes its user a buyer; leave the total empty if the user bought nothing"}
+		}
 		if b.file.IDs != experiment.IDsFromSender && tables.IsOrderTotal(r.event) && *r.event.ItemsTotal == 0 {
 			orders, units = append(orders, r.event.Order), append(units, r.unit)
 		}
 	}
 	if len(orders) == 0 {
-		return nil, nil
+		return notes, nil
 	}
 	if err := tx.QueryRow(ctx, freeOrdersSQL, orders, units).Scan(&free); err != nil {
 		return nil, fmt.Errorf("find the free orders: %w", err)
 	}
-	return describeOrders(free, "the only total is 0, so the order counts as a free order; if the order is cancelled, load it with --changed-at-column"), nil
+	return append(notes, describeOrders(free, "the only total is 0, so the order counts as a free order; if the order is cancelled, load it with --changed-at-column")...), nil
 }
