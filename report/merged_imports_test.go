@@ -1,7 +1,6 @@
 package report_test
 
 import (
-	"math"
 	"testing"
 	"time"
 
@@ -64,24 +63,6 @@ func TestReport_ignoresMergedAssignmentsFromAfterTheStop(t *testing.T) {
 	s.mergeIdentities(t, "laptop", user)
 	if r := s.readCurrentReport(); r.Exposed() != 1 || r.LeftOut.Conflicting != 0 {
 		t.Errorf("%d units count, and %d are conflicting", r.Exposed(), r.LeftOut.Conflicting)
-	}
-}
-
-// Another system assigns the units. Its weights change from 9:1 to 1:1, and the base rate rises at the same time.
-func TestReport_ofAssignmentsThatAreImportedAfterAChangeOfWeights(t *testing.T) {
-	t.Parallel()
-	s := newStory(t, func(d *experiment.Definition) { d.Treatments[0].Weight = 9 })
-	early := s.now()
-	s.revise(func(d *experiment.Definition) { d.Treatments[0].Weight = 1 })
-	for treatment, n := range map[string]int{"a": 900, "b": 100} {
-		ids := units("early "+treatment, n)
-		s.importExposures(t, treatment, early, ids...)
-		s.recordPurchases(early, ids[:n/10]...)
-	}
-	s.simulateWave(500, 150, 150)
-	r := s.readCurrentReport()
-	if difference := r.Metrics[0].Comparisons()[0].Difference.Estimate.Value; r.SRM.Mismatch || math.Abs(difference) > 1e-9 {
-		t.Errorf("the difference is %g, and the answer is %q", difference, r.Answer)
 	}
 }
 

@@ -42,7 +42,7 @@ func (d *Design) countTreatments(counts []Count) []content.Treatment {
 		total += units
 	}
 	for i, t := range d.e.Treatments {
-		out[i] = content.Treatment{Treatment: t.Key, Control: t.Control, Weight: t.Weight, Meant: figure.Of(expected[i] / total)}
+		out[i] = content.Treatment{Treatment: t.Key, Control: t.Control, Weight: d.lastWeight(t), Meant: figure.Of(expected[i] / total)}
 		for _, c := range counts {
 			if c.Treatment == t.No {
 				out[i].Assigned += c.Assigned
@@ -51,6 +51,17 @@ func (d *Design) countTreatments(counts []Count) []content.Treatment {
 		}
 	}
 	return out
+}
+
+// lastWeight returns the weight of t, but ignores the edits after the stop, which prepare the next run.
+func (d *Design) lastWeight(t experiment.Treatment) int {
+	weight, version := t.Weight, int64(0)
+	for _, w := range d.weights {
+		if d.isStopped() && w.Treatment == t.No && w.Version > version && w.Version <= d.e.Version && !w.At.After(d.e.Run.StoppedAt) {
+			weight, version = int(w.Weight), w.Version
+		}
+	}
+	return weight
 }
 
 // excludedUnits sums the excluded units by reason.

@@ -234,24 +234,12 @@ func (im *assignmentImport) stage(ctx context.Context, tx pgx.Tx) error {
 }
 
 // importAssignmentsSQL inserts the staged rows. They were staged in sorted order, so the first of two rows for one unit is stored.
-//
-// A row gets the current version $2, unless the row is dated in an earlier period of the run, in which its treatment had traffic under other weights.
-const importAssignmentsSQL = `
-WITH weights AS (
-	SELECT v.version, v.at, jsonb_path_query_array(v.definition, '$.treatments[*].weight') AS weights, v.definition -> 'treatments' AS treatments
-	FROM run r JOIN experiment_version v ON v.experiment_id = r.experiment_id AND v.at >= r.started_at
-	WHERE r.id = $1
-), period AS MATERIALIZED (
-	SELECT version, at, lead(at) OVER (ORDER BY version) AS until,
-		ARRAY(SELECT (t ->> 'no')::smallint FROM jsonb_array_elements(treatments) t WHERE (t ->> 'weight')::bigint > 0) AS open_treatments
-	FROM (SELECT *, lag(weights) OVER (ORDER BY version) AS previous FROM weights) w
-	WHERE weights IS DISTINCT FROM previous
-)
+// $2 is the current version, and $4 is the default time.
+const importAssignmentsSQL = withPeriodsSQL + `
 INSERT INTO assignment (unit_key, run_id, treatment, version, assigned_at, imported_at)
-SELECT unit_key, $1::integer, treatment,
-	coalesce((SELECT min(version) FROM period WHERE at <= assigned_at AND assigned_at < until AND treatment = ANY (open_treatments)), $2::bigint),
-	assigned_at, $3::timestamptz
-FROM import_assignment
+SELECT unit_key, $1::integer, treatment, ` + versionAtSQL + `, assigned_at, $3::timestamptz
+FROM (SELECT *, $2::bigint AS version FROM import_assignment) a
+CROSS JOIN LATERAL (SELECT nullif(a.assigned_at, $4) AS at) i
 ON CONFLICT DO NOTHING`
 
 // unitsOfRows returns the units of the remaining rows.
@@ -348,7 +336,7 @@ func (im *assignmentImport) insert(ctx context.Context, tx pgx.Tx, checkLayer bo
 			return err
 		}
 	}
-	tag, err := tx.Exec(ctx, importAssignmentsSQL, *im.target.RunID, im.target.Version, im.now)
+	tag, err := tx.Exec(ctx, importAssignmentsSQL, *im.target.RunID, im.target.Version, im.now, *im.target.StartedAt)
 	if err != nil {
 		return fmt.Errorf("insert assignments: %w", err)
 	}
@@ -363,8 +351,8 @@ const (
 
 	// correctAssignedAtSQL replaces the default time or a later time. A merged identity is not corrected if another of its IDs has another
 	// treatment in the run, or is in another live experiment of the layer, because the earliest assignment then determines the treatment.
-	correctAssignedAtSQL = `
-UPDATE assignment a SET assigned_at = i.at,
+	correctAssignedAtSQL = withPeriodsSQL + `
+UPDATE assignment a SET assigned_at = i.at, version = ` + versionAtSQL + `,
     attributes = CASE WHEN i.at > a.assigned_at - interval '1 minute' THEN a.attributes END -- The treatment may have changed later values.
 FROM ` + earliestRowsSQL + `
 WHERE a.unit_key = i.unit_key AND a.run_id = $1 AND a.treatment = i.treatment AND (a.assigned_at > i.at OR a.assigned_at = $2 AND i.at IS NOT NULL)

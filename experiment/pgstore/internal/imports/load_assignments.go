@@ -157,7 +157,11 @@ func (l *assignmentLoad) run(ctx context.Context, tx pgx.Tx) error {
 	if err := l.checkRemovedEvents(ctx, tx); err != nil {
 		return err
 	}
-	if others == 0 { // no other experiment of the layer can have one of the units
+	hasWeightChanges, err := l.hasWeightChanges(ctx, tx)
+	if err != nil {
+		return err
+	}
+	if others == 0 && !hasWeightChanges { // No other experiment of the layer can have one of the units, and all rows get the current version.
 		if err := l.copyNew(ctx, tx); err != nil || len(l.rows) == 0 {
 			return err
 		}
