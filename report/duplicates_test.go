@@ -78,10 +78,15 @@ func TestReport_warnsOfSuspectedDuplicates(t *testing.T) {
 	s.importEvents(t, changedAt(order(users[21], "12", 0, 60), at.Add(time.Hour)))
 	s.advanceClock(time.Minute)
 	s.importEvents(t, order(users[21], "12", 2*time.Second, 100)) // A backfill of the original event does not overrule the table.
-	purchases.Events, purchases.Undiscounted, purchases.Overruled, purchases.Refunded, purchases.OtherBuyer = 3, 1, 1, 1, 2
+	s.importEvents(t, order(users[22], "13", 0, 100), order(users[22], "13", time.Minute, -20))
+	s.advanceClock(time.Hour)
+	s.storeRows(order(users[22], "13", 0, 80)) // An export has the total after the refund.
+	s.importEvents(t, order(users[23], "14", 0, 100), order(users[23], "14", time.Minute, -20), order(users[24], "15", 0, 100))
+	s.storeRows(order(users[23], "", time.Hour, -20), order("guest", "15", 0, 90))
+	purchases.Events, purchases.Undiscounted, purchases.Overruled, purchases.Refunded, purchases.OtherBuyer = 4, 1, 1, 2, 3
 	expect(purchases, content.SuspectedDuplicates{Event: "rounds", Events: 13, Units: 30})
 	r := s.readCurrentReport()
-	expectText(t, r, `In a sample of 30 units, xpd seems to have 13 events of the type "rounds" from two sources`, "another buyer than the application for 2 orders")
+	expectText(t, r, `In a sample of 30 units, xpd seems to have 13 events of the type "rounds" from two sources`, "another buyer than the application for 3 orders")
 	if !slices.Contains(r.Gist().Troubles, "sources overlap") {
 		t.Errorf("the summary has the problems %q", r.Gist().Troubles)
 	}

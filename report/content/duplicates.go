@@ -16,7 +16,7 @@ type SuspectedDuplicates struct {
 	OtherBuyer   int64  `json:"other_buyer,omitempty"`  // The orders from the API that a table or a file has under another buyer.
 	Undiscounted int64  `json:"undiscounted,omitempty"` // The orders from the API that a table or a file has without their discounts.
 	Overruled    int64  `json:"overruled,omitempty"`    // The orders of a table whose amounts a later purchase event has replaced.
-	Refunded     int64  `json:"refunded,omitempty"`     // The orders that have refunds from two sources.
+	Refunded     int64  `json:"refunded,omitempty"`     // The orders that have refunds from two sources, or a total that already includes the refunds.
 	Units        int64  `json:"units"`                  // The size of the sample.
 }
 
@@ -39,8 +39,8 @@ func (d SuspectedDuplicates) warnings() (out []string) {
 			"Send the same amounts from both sources, or report orders only from the table, and void the wrong events.", sample, words.CountNoun(d.Overruled, "order")))
 	}
 	if d.Refunded > 0 {
-		out = append(out, fmt.Sprintf("%s, two sources have reported refunds for %s, and all of these refunds are subtracted. "+
-			"If the sources describe the same refund, load the file again, and void any remaining copy.", sample, words.CountNoun(d.Refunded, "order")))
+		out = append(out, fmt.Sprintf("%s, a refund may be subtracted twice for %s, because two sources have reported refunds, or a total already "+
+			"includes the refund. Load totals from before refunds, load refunds from one source, and void any remaining copy.", sample, words.CountNoun(d.Refunded, "order")))
 	}
 	return out
 }

@@ -27,6 +27,8 @@ func (e *sampledEvent) mayRepeat(other *sampledEvent) bool {
 		return false
 	case e.OrderID != "" && other.OrderID != "": // Two sources can number one order differently.
 		return e.OrderID != other.OrderID && e.ItemsTotal > 0 && !other.isRow() && e.distanceTo(other) <= experiment.ClockSkew
+	case e.ItemsTotal < 0 && other.OrderID != "" && !other.isRow(): // A payment provider books a refund later, and often omits the order ID.
+		return e.distanceTo(other) < 24*time.Hour
 	case other.HasSkippedRow && e.Type != experiment.EventPurchase && !isSameSecond: // The file has another row for that event.
 		return false
 	case e.IsFileRow && other.IsFileRow: // One file can have equal events of one ID.
@@ -55,10 +57,8 @@ func (o sampledOrder) lacksDiscounts() bool {
 	return o.has(isRepeated) && !o.has(func(e *sampledEvent) bool { return e.isRow() && e.Discounts > 0 })
 }
 
-// overrulesTable reports whether the effective total is a purchase event with other amounts than the order's last version. An application
-// cancels the orders whose rows it has deleted, so a cancellation is no disagreement.
-func (o sampledOrder) overrulesTable() bool {
-	var totals, versions []experiment.OrderTotal
+// listTotals returns the order's totals, and those of them that are versions.
+func (o sampledOrder) listTotals() (totals, versions []experiment.OrderTotal) {
 	for _, e := range o {
 		t := experiment.OrderTotal{
 			ItemsTotal: e.ItemsTotal, Discounts: e.Discounts, OccurredAt: e.OccurredAt, ReceivedAt: e.ReceivedAt,
@@ -71,6 +71,27 @@ func (o sampledOrder) overrulesTable() bool {
 			versions = append(versions, t)
 		}
 	}
+	return totals, versions
+}
+
+// hasNetTotal reports whether the effective total is a row that equals another total less the order's refunds.
+func (o sampledOrder) hasNetTotal() bool {
+	var refunds int64
+	for _, e := range o {
+		refunds += min(0, e.ItemsTotal)
+	}
+	totals, _ := o.listTotals()
+	if refunds == 0 || len(totals) == 0 {
+		return false
+	}
+	net := experiment.Standing(totals)
+	return net.IsImported && net.ItemsTotal > 0 && o.has(func(e *sampledEvent) bool { return e.ItemsTotal+refunds == net.ItemsTotal })
+}
+
+// overrulesTable reports whether the effective total is a purchase event with other amounts than the order's last version. An application
+// cancels the orders whose rows it has deleted, so a cancellation is no disagreement.
+func (o sampledOrder) overrulesTable() bool {
+	totals, versions := o.listTotals()
 	if len(versions) == 0 {
 		return false
 	}
@@ -121,7 +142,7 @@ func (c *duplicateCounts) addUser(events []*sampledEvent) {
 		count(&c.OtherBuyer, o.hasOtherBuyer())
 		count(&c.Undiscounted, o.lacksDiscounts() && !o.overrulesTable())
 		count(&c.Overruled, o.overrulesTable())
-		count(&c.Refunded, o.repeatsRefund())
+		count(&c.Refunded, o.repeatsRefund() || o.hasNetTotal())
 		hasBothSources[id] = o.has((*sampledEvent).isRow) && o.has(func(e *sampledEvent) bool { return !e.isRow() && e.ItemsTotal >= 0 })
 	}
 	c.addPairs(events, hasBothSources)

@@ -49,7 +49,7 @@ SELECT (SELECT count(*) FROM unit_sample) AS units, person, unit_key, type, occu
 	(items_total > 0) IS TRUE AND order_id IS NOT NULL AND ` + ordertable.NotFromFileSQL + ` AND EXISTS (
 		SELECT FROM event e
 		WHERE e.order_id = sample.order_id AND ` + ordertable.IndexedSQL + ` AND e.type = 'purchase' AND e.unit_key <> ALL (ids) AND e.received_at <= $5
-			AND (` + ordertable.FromTableSQL + ` OR ` + isStoredFileRowSQL + ` AND (e.items_total, e.currency) = (sample.items_total, sample.currency))
+			AND (` + ordertable.FromTableSQL + ` OR ` + isStoredFileRowSQL + ` AND e.items_total > 0)
 			AND e.occurred_at BETWEEN sample.occurred_at - $6::interval AND sample.occurred_at + $6::interval
 			AND (SELECT type FROM unit WHERE key = e.unit_key) = (SELECT type FROM unit WHERE key = sample.unit_key)
 		OFFSET 0) AS has_other_buyer
