@@ -3,6 +3,7 @@
 package client_test
 
 import (
+	"context"
 	"errors"
 	"io"
 	"net/http"
@@ -29,7 +30,7 @@ func (s *stallingTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 		return &http.Response{StatusCode: http.StatusOK, Body: io.NopCloser(strings.NewReader(`{"treatments":[]}`))}, nil
 	}
 	if !s.stalled.Swap(true) {
-		if err := exec.CommandContext(s.t.Context(), "sh", "-c", "kill -STOP $0; sleep 1; kill -CONT $0", strconv.Itoa(os.Getpid())).Run(); err != nil {
+		if err := exec.CommandContext(context.WithoutCancel(r.Context()), "sh", "-c", "kill -STOP $0; sleep 1; kill -CONT $0", strconv.Itoa(os.Getpid())).Run(); err != nil {
 			s.t.Error(err)
 		}
 	}

@@ -127,7 +127,7 @@ func TestOrders_dateARefundByItsSendingIfItRepeatsTheOrdersTime(t *testing.T) {
 		s.moveToState(experiment.StateStopped)
 		send("1", placed, -20)
 		send("1", placed.Add(-2*time.Second), -20) // The table's time of placing is a little earlier.
-		send("1", placed.Add(time.Minute), -300) // The refund has only been delayed.
+		send("1", placed.Add(time.Minute), -300)   // The refund has only been delayed.
 		send("2", placed, -4000)
 		send("2", placed, 50000) // A backfill counts, and follows its refund.
 		s.expectValues(50699)

@@ -157,11 +157,7 @@ func (l *assignmentLoad) run(ctx context.Context, tx pgx.Tx) error {
 	if err := l.checkRemovedEvents(ctx, tx); err != nil {
 		return err
 	}
-	hasWeightChanges, err := l.hasWeightChanges(ctx, tx)
-	if err != nil {
-		return err
-	}
-	if others == 0 && !hasWeightChanges { // No other experiment of the layer can have one of the units, and all rows get the current version.
+	if others == 0 { // no other experiment of the layer can have one of the units
 		if err := l.copyNew(ctx, tx); err != nil || len(l.rows) == 0 {
 			return err
 		}
@@ -180,8 +176,12 @@ func (l *assignmentLoad) keys() [][16]byte {
 	return keys
 }
 
-// copyNew stores the rows of the units that are new in the run, and leaves the other rows in l.rows.
+// copyNew stores the rows of the units that are new in the run, and leaves the other rows in l.rows. It stores nothing unless all rows
+// get the current version.
 func (l *assignmentLoad) copyNew(ctx context.Context, tx pgx.Tx) error {
+	if has, err := l.hasWeightChanges(ctx, tx); has || err != nil {
+		return err
+	}
 	var rest []loadRow
 	findStored := func() (map[[16]byte]bool, error) {
 		return findStoredKeys(ctx, tx, `SELECT unit_key FROM assignment WHERE unit_key = ANY ($1::uuid[]) AND run_id = $2`, l.keys(), *l.target.RunID)
