@@ -210,7 +210,7 @@ SELECT (SELECT count(*) FROM unit_sample) AS units, person, unit_key, type, occu
   (items_total > 0) IS TRUE AND order_id IS NOT NULL AND (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0') AND EXISTS (
   SELECT FROM event e
   WHERE e.order_id = sample.order_id AND get_byte(uuid_send(e.id), 6) / 16 = 5 AND e.type = 'purchase' AND e.unit_key <> ALL (ids) AND e.received_at <= $5
-    AND ((substr(id::text, 15, 1) = '5' AND substr(id::text, 20, 1) = '1') OR (created_at IS NULL AND NOT (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0') AND NOT (substr(id::text, 15, 1) = '5' AND substr(id::text, 20, 1) = '1')) AND (e.items_total, e.currency) = (sample.items_total, sample.currency))
+    AND ((substr(id::text, 15, 1) = '5' AND substr(id::text, 20, 1) = '1') OR (created_at IS NULL AND NOT (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0') AND NOT (substr(id::text, 15, 1) = '5' AND substr(id::text, 20, 1) = '1')) AND e.items_total > 0)
     AND e.occurred_at BETWEEN sample.occurred_at - $6::interval AND sample.occurred_at + $6::interval
     AND (SELECT type FROM unit WHERE key = e.unit_key) = (SELECT type FROM unit WHERE key = sample.unit_key)
     OFFSET 0) AS has_other_buyer
