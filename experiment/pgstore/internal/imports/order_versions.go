@@ -248,7 +248,8 @@ func (u *orderUpdate) correctStart(start time.Time, file EventFile, now time.Tim
 func (u *orderUpdate) chooseTime() time.Time {
 	at := u.OccurredAt
 	for _, t := range u.listTotals() {
-		isForEarlierBuyer := t.ValidFrom.IsZero() && u.changesBuyer()
+		// The versions of release 0.5 look like plain totals, but follow their order to the new buyer.
+		isForEarlierBuyer := t.ValidFrom.IsZero() && u.changesBuyer() && !u.candidates.hasAnchor(orderLookup{unitType: u.Unit.Type, order: u.Order})
 		if t.ItemsTotal == 0 && *u.ItemsTotal > 0 && !u.isOutdated() && !isForEarlierBuyer && isSameTime(t.OccurredAt, u.OccurredAt) {
 			at = latestOf(at, t.OccurredAt.Add(time.Microsecond))
 		}
