@@ -52,8 +52,7 @@ func dropSuperseded(totals []OrderTotal) []OrderTotal {
 	return slices.DeleteFunc(slices.Clone(totals), func(t OrderTotal) bool {
 		isUnsequenced := t.CreatedAt.IsZero() && t.ValidFrom.IsZero() && !t.IsImported
 		isOutdated := isUnsequenced && t.ItemsTotal > 0 && max(lastChange.Sub(t.OccurredAt), lastVersion.Sub(t.OccurredAt)) >= time.Second
-		isFileRow := t.IsImported && t.CreatedAt.IsZero()
-		isEcho := !rowChange.IsZero() && t.ItemsTotal > 0 && t.ValidFrom.IsZero() && !isFileRow && !t.sequenceTime().After(rowChange.Add(ClockSkew))
+		isEcho := !rowChange.IsZero() && t.ItemsTotal > 0 && t.ValidFrom.IsZero() && !t.IsImported && !t.sequenceTime().After(rowChange.Add(ClockSkew))
 		return isOutdated || isEcho || t.sequenceTime().Before(lastVersion)
 	})
 }

@@ -117,7 +117,8 @@ func alikeWindowSQL() string {
 //     the application's server reported.
 //   - The event is a total that was sent before the order's last version (superseded). An unsequenced total other than a
 //     cancellation is also superseded if a version took effect, or was read, after the total's timestamp. So is an echo: a total from the API that
-//     was sent up to experiment.ClockSkew after a change of the order's row, and therefore describes that change.
+//     was sent up to experiment.ClockSkew after a change of the order's row, and therefore describes that change. A total with a UUID of version 5
+//     is no echo, because it may be a version that a primary of release 0.5 has stored during an upgrade.
 //
 // The column came_first marks the total that determines when the order was placed. That is the last version, or else the first total
 // sent (sent_first) even if it is distrusted, because browsers report many orders that the server only corrects or cancels.
@@ -125,7 +126,7 @@ func overruledSQL(q *Query, purchases string) string {
 	lastChange := `max(greatest(valid_from, sequence_at)) FILTER (WHERE ` + isVersionSQL() + `) OVER whole`
 	isOutdated := `items_total > 0 AND occurred_at + ` + q.Arg(RepeatedWithin, "interval") + ` < ` + lastChange + ` AND ` + isUnsequencedSQL
 	rowChange := `max(CASE WHEN is_unstamped THEN valid_from ELSE sequence_at END) FILTER (WHERE items_total > 0 AND ` + isVersionSQL() + `) OVER whole`
-	isEcho := `items_total > 0 AND valid_from IS NULL AND NOT (` + isFileRowSQL + `) AND sequence_at <= ` + rowChange + ` + ` + q.Arg(experiment.ClockSkew, "interval")
+	isEcho := `items_total > 0 AND valid_from IS NULL AND ` + ordertable.NotFromFileSQL + ` AND sequence_at <= ` + rowChange + ` + ` + q.Arg(experiment.ClockSkew, "interval")
 	return `
 		SELECT *, distrusted OR superseded AS overruled
 		FROM (

@@ -159,7 +159,7 @@ func (r *session) ordersSQL(purchases string, c eventsql.EventFilter) string {
 	}
 	isVersion := isVersionSQL()
 	const isUnsequenced = `amount > 0 AND unstamped AND NOT dated AND ` + isNotFromFileSQL
-	const mayEcho = `amount > 0 AND NOT dated AND NOT (` + isFileRowSQL + `)`
+	const mayEcho = `amount > 0 AND NOT dated AND ` + isNotFromFileSQL
 	grouped := `
 	SELECT person, cell, part, exposed, ` + isLate + ` AS changed_late, beyond, named, groupArray(occurred) AS ts, groupArray(sent) AS rs, groupArray(name) AS names,
 		groupArray(amount) AS amounts, groupArray(off) AS offs, groupArray(code) AS codes, groupArray(val) AS vals, groupArray(unsigned) AS unsigneds,
