@@ -68,6 +68,9 @@ type History struct {
 	// Received holds the arrival time of each event that has an order ID. It is nil if no event has an order ID.
 	Received map[EventID]time.Time
 
+	// Imported has the events with an order ID that come from a file or a table, and not from the events API.
+	Imported map[EventID]bool
+
 	Attributes map[string]Value // the attributes that feeds (scheduled imports) have loaded
 }
 

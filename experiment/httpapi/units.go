@@ -165,6 +165,9 @@ func encodeHistory(raw wire.Unit, h experiment.History) wire.History {
 		if at, ok := h.Received[e.ID]; ok {
 			resp.Received[e.ID.String()] = at
 		}
+		if h.Imported[e.ID] {
+			resp.Imported = append(resp.Imported, e.ID.String())
+		}
 		if !e.ChangedAt.IsZero() {
 			resp.ValidFrom[e.ID.String()] = e.ChangedAt
 		}

@@ -12,6 +12,7 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/experiment/pgstore/internal/tables"
 	"github.com/xpd-platform/xpd/internal/eventfields"
+	"github.com/xpd-platform/xpd/internal/ordertable"
 )
 
 // maxHistory limits the number of events that UnitHistory returns.
@@ -33,8 +34,8 @@ ORDER BY a.assigned_at DESC, x.key, r.no`
 
 func eventsOfSQL() string {
 	return `
-SELECT id, type, occurred_at, coalesce(sender, 0), received_at, created_at, valid_from, ` + tables.PlainColumnsSQL("") + `
-FROM event
+SELECT id, type, occurred_at, coalesce(sender, 0), received_at, created_at, valid_from, ` + ordertable.IndexedSQL + `, ` + tables.PlainColumnsSQL("") + `
+FROM event e
 WHERE unit_key = $1
 ORDER BY occurred_at DESC, id
 LIMIT $2`
@@ -96,6 +97,7 @@ func readHistory(ctx context.Context, db DB, u experiment.Unit, maxEvents int) (
 	if len(h.Events) > maxEvents {
 		for _, e := range h.Events[maxEvents:] {
 			delete(h.Received, e.ID)
+			delete(h.Imported, e.ID)
 		}
 		h.Events, h.MoreEvents = h.Events[:maxEvents], true
 	}
@@ -133,13 +135,14 @@ func scanAssignment(r pgx.CollectableRow, u experiment.Unit) (experiment.PastAss
 	return p, err
 }
 
-// scanEvent scans an event. If the event has an order ID, scanEvent also records its arrival time in h.Received.
+// scanEvent scans an event. If the event has an order ID, scanEvent also records its arrival time and its origin in h.
 func scanEvent(r pgx.CollectableRow, u experiment.Unit, h *experiment.History) (experiment.Event, error) {
 	e := experiment.Event{Unit: u}
 	var id [16]byte
 	var received time.Time
+	var isImported bool
 	err := r.Scan(eventfields.AppendPlainTargets([]any{
-		&id, &e.Type, &e.OccurredAt, &e.Sender, &received, (*zeronull.Timestamptz)(&e.CreatedAt), (*zeronull.Timestamptz)(&e.ChangedAt),
+		&id, &e.Type, &e.OccurredAt, &e.Sender, &received, (*zeronull.Timestamptz)(&e.CreatedAt), (*zeronull.Timestamptz)(&e.ChangedAt), &isImported,
 	}, &e)...)
 	e.ID, e.OccurredAt, e.CreatedAt, e.ChangedAt = id, e.OccurredAt.UTC(), e.CreatedAt.UTC(), e.ChangedAt.UTC()
 	if e.Order != "" {
@@ -147,6 +150,12 @@ func scanEvent(r pgx.CollectableRow, u experiment.Unit, h *experiment.History) (
 			h.Received = map[experiment.EventID]time.Time{}
 		}
 		h.Received[e.ID] = received.UTC()
+	}
+	if e.Order != "" && isImported {
+		if h.Imported == nil {
+			h.Imported = map[experiment.EventID]bool{}
+		}
+		h.Imported[e.ID] = true
 	}
 	return e, err
 }

@@ -36,7 +36,7 @@ func (w lateWriter) WriteEvents(ctx context.Context, received []late.Event) erro
 	_, err := w.imports.RecordWithOrders(ctx, events, func(ctx context.Context, events []experiment.Event) ([]experiment.EventResult, error) {
 		batches := make([]tables.EventBatch, len(events))
 		for i, e := range events {
-			batches[i] = tables.EventBatch{Events: events[i : i+1], ReceivedAt: byID[e.ID].ReceivedAt}
+			batches[i] = tables.EventBatch{Events: events[i : i+1], ReceivedAt: byID[e.ID].ReceivedAt, IsImported: byID[e.ID].IsImported}
 		}
 		results, err := w.flushEvents(ctx, batches)
 		return slices.Concat(results...), err

@@ -46,6 +46,8 @@ type History struct {
 	Received map[string]time.Time `json:"received,omitempty"`
 	// Maps the ID of each version of an order to the time at which the version took effect. A version replaces all totals that were sent before it.
 	ValidFrom map[string]time.Time `json:"valid_from,omitempty"`
+	// The IDs of the purchases with an order ID that come from a file or a table, and not from the events API.
+	Imported []string `json:"imported,omitempty"`
 	// The strings, numbers and booleans that feeds (scheduled imports) have loaded for the unit.
 	Attributes map[string]any `json:"attributes,omitempty"`
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/feed/convert"
 	"github.com/xpd-platform/xpd/feed/wire"
+	"github.com/xpd-platform/xpd/internal/ordertable"
 	"github.com/xpd-platform/xpd/internal/pgtx"
 	"github.com/xpd-platform/xpd/tabular"
 )
@@ -226,7 +227,7 @@ WHERE EXISTS (
 		AND (e.items_total, coalesce(e.discounts, 0)) <> (retried.items_total, retried.discounts)
 ) OR EXISTS (
 	SELECT FROM event e
-	WHERE e.order_id = retried.order_id AND get_byte(uuid_send(e.id), 6) / 16 = 5 AND e.unit_key <> retried.unit_key
+	WHERE e.order_id = retried.order_id AND ` + ordertable.IndexedSQL + ` AND e.unit_key <> retried.unit_key
 		AND e.received_at > retried.rejected_at AND e.type = 'purchase' AND e.items_total >= 0
 		AND (e.occurred_at = retried.occurred_at OR EXISTS (
 			SELECT FROM event own WHERE own.unit_key = retried.unit_key AND own.order_id = retried.order_id AND own.type = '(moved purchase)')))`

@@ -61,6 +61,7 @@ var all = []Field{
 	{Name: "created_at", Type: Time},
 	{Name: "valid_from", Type: Time},
 	{Name: "valid_until", Type: Time},
+	{Name: "id_origin", Type: SmallInteger},
 }
 
 var plain = slices.DeleteFunc(slices.Clone(all), func(f Field) bool { return f.In == nil }) //nolint:gochecknoglobals // a constant list

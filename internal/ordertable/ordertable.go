@@ -15,21 +15,27 @@ import (
 // operator's decision.
 const MovedType = "(moved purchase)"
 
-// IndexedSQL is true if the index event_file_order finds the event e by its order ID. The index covers the version 5 UUIDs, which versions
-// and the rows of files have.
-const IndexedSQL = `get_byte(uuid_send(e.id), 6) / 16 = 5`
+// IDFromApplication is the column id_origin of an event from the API whose ID looks derived. An application can derive its IDs too, and
+// the rules for an event must not depend on the form of its ID. Release 0.5 did not set the column.
+const IDFromApplication = 1
+
+// LooksDerived reports whether id is a UUID of version 5, as xpd derives for versions and for the rows of files.
+func LooksDerived(id [16]byte) bool { return id[6]>>4 == 5 }
+
+// IndexedSQL is true if xpd has derived the ID of the event e. The index event_file_order finds such an event by its order ID.
+const IndexedSQL = `(get_byte(uuid_send(e.id), 6) / 16 = 5 AND e.id_origin IS NULL)`
 
 // Versions, the rows of files and the copies that an order's earlier buyers keep all have UUIDs of version 5. The variant digit of such a
 // UUID tells the event's origin: 0 is the copy of an event from the API, 1 is a version or its copy, and a file's row has a standard variant.
 const (
-	// NotFromFileSQL is true if the column id belongs to an event from the events API.
-	NotFromFileSQL = `(substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0')`
+	// NotFromFileSQL is true if the columns id and id_origin belong to an event from the events API.
+	NotFromFileSQL = `(substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0' OR id_origin IS NOT NULL)`
 
-	// FromTableSQL is true if the column id belongs to a version. The column valid_from cannot show that, because a plain total gets that
+	// FromTableSQL is true if these columns belong to a version. The column valid_from cannot show that, because a plain total gets that
 	// column when its order moves.
-	FromTableSQL = `(substr(id::text, 15, 1) = '5' AND substr(id::text, 20, 1) = '1')`
+	FromTableSQL = `(substr(id::text, 15, 1) = '5' AND substr(id::text, 20, 1) = '1' AND id_origin IS NULL)`
 
-	// CopyVariantSQL is the variant digit for a copy of the event with the column id.
+	// CopyVariantSQL is the variant digit for a copy of the event with these columns.
 	CopyVariantSQL = `CASE WHEN ` + NotFromFileSQL + ` THEN '0' ELSE substr(id::text, 20, 1) END`
 )
 
@@ -40,8 +46,8 @@ func NewEventID() [16]byte {
 	return id
 }
 
-// IsFromTable is the equivalent of FromTableSQL.
-func IsFromTable(id [16]byte) bool { return id[6]>>4 == 5 && id[8]>>4 == 1 }
+// IsFromTable is the equivalent of FromTableSQL, for an ID that xpd has derived.
+func IsFromTable(id [16]byte) bool { return LooksDerived(id) && id[8]>>4 == 1 }
 
 // RebuiltStampLead is the time by which the creation stamp of a rebuilt version precedes its time of placing. A version is rebuilt from
 // the old row of an update, if the order predates its trigger. Reports recognize such a version by this stamp.

@@ -68,6 +68,9 @@ func (s *shop) event(n int, typ string, at time.Time) experiment.Event {
 	for i := range id {
 		id[i] = byte(s.Uint32())
 	}
+	if id[5]%2 == 0 { // The ID looks like that of a file's row, a version or a copy.
+		id[6], id[8] = id[6]&0x0f|0x50, id[8]&0x9f
+	}
 	sender := pick(s, experiment.SenderServer, experiment.SenderServer, experiment.SenderSignedPage, experiment.SenderUnsignedPage)
 	e := experiment.Event{ID: experiment.EventID(id), Unit: unit(n), Type: typ, OccurredAt: at, Sender: sender, Properties: s.randomProperties()}
 	if id[0]%4 > 0 { // The creation stamps are unrelated to the order of arrival.
@@ -199,6 +202,8 @@ func (s *shop) change(units int) {
 	s.exec(dateVersionsSQL)
 	s.exec(`UPDATE event SET type = '(moved purchase)', valid_until = valid_from + interval '3 days'
 		WHERE order_id = 'b' AND type = 'purchase' AND get_byte(uuid_send(id), 3) % 8 = 0`)
+	// Some of the IDs of version 5 become those of files and tables.
+	s.exec(`UPDATE event SET id_origin = NULL WHERE id_origin IS NOT NULL AND get_byte(uuid_send(id), 4) % 2 = 0`)
 	// Only an earlier release could store these values.
 	s.exec(`UPDATE event SET items_total = 1e18, value = 1e30 WHERE id IN (SELECT id FROM event WHERE type = 'purchase' AND id > $1 ORDER BY id LIMIT 3)`, uuid.UUID(pick(s, s.events...).ID))
 	s.exec(`UPDATE event SET sender = NULL WHERE id IN (SELECT id FROM event WHERE id > $1 ORDER BY id LIMIT 40)`, uuid.UUID(pick(s, s.events...).ID))

@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/google/uuid"
-
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/console/internal/display"
 	"github.com/xpd-platform/xpd/experiment"
@@ -46,10 +44,9 @@ func summarizeOrders(events []client.Event, h client.History) []order {
 }
 
 func newOrderTotal(e client.Event, h client.History) experiment.OrderTotal {
-	id, err := uuid.Parse(e.ID)
 	return experiment.OrderTotal{
 		ItemsTotal: *e.ItemsTotal, Discounts: *cmp.Or(e.Discounts, new(int64)), OccurredAt: e.OccurredAt,
-		ReceivedAt: h.Received[e.ID], CreatedAt: e.CreatedAt, ValidFrom: h.ValidFrom[e.ID], IsImported: err == nil && id.Version() == 5,
+		ReceivedAt: h.Received[e.ID], CreatedAt: e.CreatedAt, ValidFrom: h.ValidFrom[e.ID], IsImported: slices.Contains(h.Imported, e.ID),
 	}
 }
 

@@ -31,4 +31,5 @@ type Event struct {
 	experiment.Event
 
 	ReceivedAt time.Time
+	IsImported bool // xpd has derived the ID from the row of a file
 }

@@ -12,7 +12,7 @@ import (
 const (
 	// orderColumnsSQL selects the columns of the event e that resolveOrdersSQL needs besides occurred_at. The column sequence_at
 	// places the event in the order of sending.
-	orderColumnsSQL = `e.id, coalesce(e.created_at, e.received_at) AS sequence_at, e.created_at IS NULL AS is_unstamped, e.valid_from,
+	orderColumnsSQL = `e.id, e.id_origin, coalesce(e.created_at, e.received_at) AS sequence_at, e.created_at IS NULL AS is_unstamped, e.valid_from,
 			e.items_total, e.discounts, e.currency, e.order_id, e.sender`
 
 	// isUnsequencedSQL is true for a total whose arrival says nothing about its age: the total has no creation stamp, and is not a
@@ -117,8 +117,8 @@ func alikeWindowSQL() string {
 //     the application's server reported.
 //   - The event is a total that was sent before the order's last version (superseded). An unsequenced total other than a
 //     cancellation is also superseded if a version took effect, or was read, after the total's timestamp. So is an echo: a total from the API that
-//     was sent up to experiment.ClockSkew after a change of the order's row, and therefore describes that change. A total with a UUID of version 5
-//     is no echo, because it may be a version that a primary of release 0.5 has stored during an upgrade.
+//     was sent up to experiment.ClockSkew after a change of the order's row, and therefore describes that change. A version that a primary of
+//     release 0.5 stores during an upgrade lacks valid_from, but its ID keeps it from being an echo.
 //
 // The column came_first marks the total that determines when the order was placed. That is the last version, or else the first total
 // sent (sent_first) even if it is distrusted, because browsers report many orders that the server only corrects or cancels.

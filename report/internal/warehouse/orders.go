@@ -88,7 +88,7 @@ func listProperties(c eventsql.EventFilter) []string {
 
 // orderColumnsSQL selects the columns that place a purchase among the events of its order. ordersSQL describes these columns.
 func orderColumnsSQL() string {
-	return fmt.Sprintf(`key AS name, isNotNull(order_id) AS named, ifNull(order_id, key) AS order_name,
+	return fmt.Sprintf(`key AS name, substring(key, 15, 1) = '5' AND isNull(id_origin) AS derived, isNotNull(order_id) AS named, ifNull(order_id, key) AS order_name,
 		assumeNotNull(occurred_at_us) AS occurred, isNotNull(valid_from_us) AS dated, isNull(created_at_us) AS unstamped,
 		assumeNotNull(ifNull(valid_until_us, toInt64(%d))) AS held_until, assumeNotNull(ifNull(created_at_us, received_at_us)) AS sent,
 		assumeNotNull(items_total) AS amount, ifNull(sender, %d) AS trust`, int64(farFuture), experiment.SenderServer)
@@ -98,11 +98,11 @@ func isVersionSQL() string {
 	return fmt.Sprint(`dated AND amount >= 0 AND trust = `, int(experiment.SenderServer))
 }
 
-// These are the equivalents of ordertable.NotFromFileSQL, of ordertable.FromTableSQL for the ID n, and of isFileRowSQL in package eventsql.
+// These are the equivalents of ordertable.NotFromFileSQL, of ordertable.FromTableSQL, and of isFileRowSQL in package eventsql.
 const (
-	isNotFromFileSQL = `(substring(name, 15, 1) != '5' OR substring(name, 20, 1) = '0')`
-	isFromTableSQL   = `substring(n, 15, 1) = '5' AND substring(n, 20, 1) = '1'`
-	isFileRowSQL     = `unstamped AND substring(name, 15, 1) = '5' AND substring(name, 20, 1) NOT IN ('0', '1')`
+	isNotFromFileSQL = `(NOT derived OR substring(name, 20, 1) = '0')`
+	isFromTableSQL   = `derived AND substring(name, 20, 1) = '1'`
+	isFileRowSQL     = `unstamped AND derived AND substring(name, 20, 1) NOT IN ('0', '1')`
 )
 
 // forceReadSQL returns an always-true condition that mentions columns. ClickHouse 18.16 does not read a column that
@@ -138,12 +138,12 @@ WHERE arrayExists((x, r, a, f) -> a AND (sent_at > r OR NOT is_total)
 // overruled and does not give the order's time. If c has a property filter, the result has only the
 // orders that match.
 //
-// In purchases, named is true if the event has an order ID, sent is its creation stamp or else its arrival time, dated is true if it has
+// In purchases, derived is true if xpd has derived the event's ID, named is true if the event has an order ID, sent is its creation stamp or else its arrival time, dated is true if it has
 // valid_from, unstamped is true if it has no creation stamp, held_until is when its order left the unit, off is its discount, code is its currency, trust is its sender (lower is more trusted), and tells has a bit for each filtered
-// property that it has. Within the query, standing is the array index of the effective total, and givens has the values that can be the order's value.
+// property that it has. Within the query, standing is the array index of the effective total, tableds marks the versions that a table has reported, and givens has the values that can be the order's value.
 // eventsSQL describes the columns of the result.
 func (r *session) ordersSQL(purchases string, c eventsql.EventFilter) string {
-	const carried = `person, cell, part, exposed, changed_late, beyond, named, totals, ts, rs, names, amounts, offs, codes, vals, unsigneds, tellings, matchings, versions`
+	const carried = `person, cell, part, exposed, changed_late, beyond, named, totals, ts, rs, names, amounts, offs, codes, vals, unsigneds, tellings, matchings, versions, tableds`
 	skew, cutoff := itoa(experiment.ClockSkew.Microseconds()), microsSQL(r.bounds.Until)
 	repeatedWithin := itoa(eventsql.RepeatedWithin.Microseconds())
 	if c.IsBaseline {
@@ -164,6 +164,7 @@ func (r *session) ordersSQL(purchases string, c eventsql.EventFilter) string {
 	SELECT person, cell, part, exposed, ` + isLate + ` AS changed_late, beyond, named, groupArray(occurred) AS ts, groupArray(sent) AS rs, groupArray(name) AS names,
 		groupArray(amount) AS amounts, groupArray(off) AS offs, groupArray(code) AS codes, groupArray(val) AS vals, groupArray(unsigned) AS unsigneds,
 		groupArray(tells) AS tellings, groupArray(matches) AS matchings, groupArray(trust) AS trusts, groupArray(` + isVersion + `) AS versions,
+		groupArray(` + isVersion + ` AND ` + isFromTableSQL + `) AS tableds,
 		groupArray(` + isUnsequenced + `) AS unsequenceds, countIf(` + isVersion + `) AS version_count, maxIf(greatest(t, sent), ` + isVersion + `) AS last_change,
 		groupArray(` + mayEcho + `) AS may_echos, maxIf(if(unstamped, t, sent), amount > 0 AND ` + isVersion + `) AS row_change,
 		countIf(amount >= 0) AS totals, minIf(trust, amount >= 0) AS best, minIf(sent, amount >= 0) AS first_sent,
@@ -199,9 +200,9 @@ func (r *session) ordersSQL(purchases string, c eventsql.EventFilter) string {
 	}
 	for i := range listProperties(c) {
 		chosen = append(chosen, fmt.Sprintf(`bitAnd(arraySort(
-			(m, mute, tl, a, old, v, x, r, n) -> (mute, bitAnd(tl, %d) = 0, a < 0, old, NOT (old AND v AND `+isFromTableSQL+`), if(stray, 0, greatest(x - placed, placed - x)), r, n),
-			arrayMap((m, old, v, n) -> if(old AND v AND `+isFromTableSQL+`, %d, m), matchings, olds, versions, names),
-			mutes, tellings, amounts, olds, versions, ts, rs, names)[1], %[1]d) != 0
+			(m, mute, tl, a, old, v, x, r, n) -> (mute, bitAnd(tl, %d) = 0, a < 0, old, NOT (old AND v), if(stray, 0, greatest(x - placed, placed - x)), r, n),
+			arrayMap((m, old, v) -> if(old AND v, %d, m), matchings, olds, tableds),
+			mutes, tellings, amounts, olds, tableds, ts, rs, names)[1], %[1]d) != 0
 			AND %[3]s`, 1<<i, missing<<i, forceReadSQL(`stray, placed`)))
 	}
 	return `

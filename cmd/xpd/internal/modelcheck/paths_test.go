@@ -68,8 +68,6 @@ type message struct {
 	via     channel
 	round   int
 	buyers  []string // of a refund's order
-
-	hasDerivedID bool // the application derives the event's ID from a name, as xpd does for the rows of files
 }
 
 // sender turns the story of one seed into the messages of one path.
@@ -128,9 +126,11 @@ func (s *sender) qualify(id string) string { return fmt.Sprint(s.path.name, ":",
 func (s *sender) send(m message) {
 	binary.BigEndian.PutUint64(m.id[:], s.Uint64())
 	binary.BigEndian.PutUint64(m.id[8:], s.Uint64())
-	m.id[6], m.id[8] = m.id[6]&0x0f|0x40, m.id[8]&0x3f|0x80 // a UUID of version 4
-	if m.hasDerivedID {
-		m.id[6] |= 0x10 // version 5
+	m.id[6] = m.id[6]&0x1f | 0x40           // version 4, or version 5 as in the IDs that xpd derives
+	if m.via == viaFeed || m.id[7]%4 != 0 { // An ID that is made from a hash can have any variant.
+		m.id[8] = m.id[8]&0x3f | 0x80
+	} else {
+		m.id[8] &= 0x1f
 	}
 	m.round = max(m.round, roundOf(m.sentAt))
 	if m.via == viaQueue {

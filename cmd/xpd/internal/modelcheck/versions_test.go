@@ -73,7 +73,7 @@ func (s *sender) cancelForEarlierBuyers(o shopmodel.Order) {
 		if followsErasure {
 			continue
 		}
-		s.send(message{Event: cancellation, orderID: o.ID, sentAt: cancellation.At, via: pick(s.random, viaTrack, viaHTTP, viaQueue), hasDerivedID: s.oneIn(4)})
+		s.send(message{Event: cancellation, orderID: o.ID, sentAt: cancellation.At, via: pick(s.random, viaTrack, viaHTTP, viaQueue)})
 	}
 }
 
@@ -178,7 +178,6 @@ func (s *sender) sendRefunds(seen shopmodel.Order, refunds []shopmodel.Refund) [
 		if next := slices.IndexFunc(seen.Versions, func(v shopmodel.Version) bool { return v.At.After(r.At) && v.Buyer != buyer }); next >= 0 && !s.oneIn(4) {
 			m.via, m.round = viaQueue, roundOf(seen.Versions[next].At)+1
 		}
-		m.hasDerivedID = s.oneIn(2)
 		s.send(m)
 	}
 	seen.Refunds = refunds

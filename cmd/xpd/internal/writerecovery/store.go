@@ -13,6 +13,7 @@ import (
 	"github.com/xpd-platform/xpd/internal/dblock"
 	"github.com/xpd-platform/xpd/internal/eventfields"
 	"github.com/xpd-platform/xpd/internal/lostwrites/late"
+	"github.com/xpd-platform/xpd/internal/ordertable"
 )
 
 // parallelMerges is the number of merges that are stored concurrently, and so can share a commit.
@@ -148,7 +149,8 @@ func (b batch) storeEvents(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	columns := unitColumnsSQL + `, e.id, e.type, e.occurred_at, e.received_at, coalesce(e.sender, 0), e.created_at, ` + eventfields.ListSQL(eventfields.Plain(), "e.")
+	columns := unitColumnsSQL + `, e.id, e.type, e.occurred_at, e.received_at, coalesce(e.sender, 0), e.created_at, ` + ordertable.IndexedSQL + `, ` +
+		eventfields.ListSQL(eventfields.Plain(), "e.")
 	events, err := readPending(ctx, b, columns, scanEvent)
 	if err != nil || len(events) == 0 {
 		return err
@@ -157,7 +159,7 @@ func (b batch) storeEvents(ctx context.Context) error {
 }
 
 func scanEvent(row pgx.CollectableRow) (e late.Event, err error) {
-	targets := []any{&e.Unit.Type, &e.Unit.ID, (*[16]byte)(&e.ID), &e.Type, &e.OccurredAt, &e.ReceivedAt, &e.Sender, (*zeronull.Timestamptz)(&e.CreatedAt)}
+	targets := []any{&e.Unit.Type, &e.Unit.ID, (*[16]byte)(&e.ID), &e.Type, &e.OccurredAt, &e.ReceivedAt, &e.Sender, (*zeronull.Timestamptz)(&e.CreatedAt), &e.IsImported}
 	err = row.Scan(eventfields.AppendPlainTargets(targets, &e.Event)...)
 	return e, err
 }

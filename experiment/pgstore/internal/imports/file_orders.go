@@ -11,6 +11,7 @@ import (
 
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/experiment/pgstore/internal/tables"
+	"github.com/xpd-platform/xpd/internal/ordertable"
 	"github.com/xpd-platform/xpd/internal/words"
 )
 
@@ -50,6 +51,7 @@ type orderTotal struct {
 func newOrderTotal(e *experiment.Event, received time.Time) orderTotal {
 	t := orderTotal{id: e.ID, eventType: e.Type, currency: e.Currency}
 	t.ItemsTotal, t.OccurredAt, t.ReceivedAt = *e.ItemsTotal, e.OccurredAt.Truncate(time.Microsecond), received
+	t.IsImported = ordertable.LooksDerived(e.ID)
 	if e.Discounts != nil {
 		t.Discounts = *e.Discounts
 	}
@@ -61,14 +63,10 @@ func (t orderTotal) hasSameAmount(other orderTotal) bool {
 	return t.ItemsTotal == other.ItemsTotal && t.Discounts == other.Discounts && t.currency == other.currency
 }
 
-// isFromFile reports whether the total was loaded from a file, in which case its ID is a version 5 UUID. fromFileSQL is the same test in SQL.
-func (t orderTotal) isFromFile() bool { return uuid.UUID(t.id).Version() == 5 }
-
 // findEffectiveTotal returns the total that reports use for the order. totals must not be empty.
 func findEffectiveTotal(totals []orderTotal) orderTotal {
 	plain := make([]experiment.OrderTotal, len(totals))
 	for i, t := range totals {
-		t.IsImported = t.isFromFile()
 		plain[i] = t.OrderTotal
 	}
 	return totals[slices.Index(plain, experiment.Standing(plain))]
@@ -196,7 +194,7 @@ func (o *fileOrder) correctTotal(file EventFile, now time.Time) (c orderCorrecti
 	isUnvoided := slices.ContainsFunc(after, func(t orderTotal) bool { return t.id == row.id })
 	// A reloaded row that is already stored is outdated, and must not overrule a later load.
 	mayCorrect := isUnvoided && file.IDs == experiment.IDsFromContent && (!file.Reload || !o.lastRowStored)
-	if mayCorrect && !effective.hasSameAmount(row) && effective.isFromFile() && !row.OccurredAt.Before(effective.OccurredAt) {
+	if mayCorrect && !effective.hasSameAmount(row) && effective.IsImported && !row.OccurredAt.Before(effective.OccurredAt) {
 		newest := slices.MaxFunc(after, func(a, b orderTotal) int { return a.ReceivedAt.Compare(b.ReceivedAt) })
 		if !row.ReceivedAt.After(newest.ReceivedAt) {
 			row.ReceivedAt = newest.ReceivedAt.Add(time.Microsecond)
@@ -247,7 +245,7 @@ func (o *fileOrder) repeatsStoredTime() bool {
 
 // changesOnlyTime reports whether the order's only row is new, and differs from the order's only stored total just by a later time.
 func (o *fileOrder) changesOnlyTime() bool {
-	if len(o.rows) != 1 || len(o.stored) != 1 || !o.stored[0].isFromFile() || !o.stored[0].ValidFrom.IsZero() {
+	if len(o.rows) != 1 || len(o.stored) != 1 || !o.stored[0].IsImported || !o.stored[0].ValidFrom.IsZero() {
 		return false
 	}
 	row := newOrderTotal(o.lastRow(), time.Time{})

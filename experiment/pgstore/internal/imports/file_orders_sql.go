@@ -19,7 +19,8 @@ const (
 	// fromFileSQL is true for an event from a file, and for a version of an order.
 	fromFileSQL = ordertable.IndexedSQL
 
-	// fromAPISQL is true for an event from the events API. An application can derive IDs of version 5 too, but a file's refund has no creation stamp.
+	// fromAPISQL is true for an event from the events API. Of the refunds that release 0.5 has stored with IDs of version 5, those with a
+	// creation stamp are from the API.
 	fromAPISQL = `(NOT ` + fromFileSQL + ` OR e.items_total < 0 AND e.created_at IS NOT NULL)`
 
 	// serverTotalSQL excludes refunds, and the events of browsers, which any file overrules. Sender 1 is a server.
@@ -29,7 +30,7 @@ const (
 	trustedTotalSQL = serverTotalSQL + ` AND e.valid_until IS NULL`
 
 	totalColumnsSQL = `e.order_id, e.id, e.unit_key, e.type, coalesce(e.currency::text, ''), e.items_total, coalesce(e.discounts, 0), e.occurred_at, e.received_at,
-		e.created_at, e.valid_from`
+		e.created_at, e.valid_from, ` + fromFileSQL
 
 	// otherUnitsTotalsSQL returns the totals that files have loaded under the same order IDs for other units. The limit
 	// bounds the work for a source that numbers the orders of each customer from 1.
@@ -311,6 +312,6 @@ SELECT ARRAY(
 func listScanTargets(t *orderTotal) []any {
 	return []any{
 		(*[16]byte)(&t.id), (*[16]byte)(&t.unit), &t.eventType, &t.currency, &t.ItemsTotal, &t.Discounts, &t.OccurredAt, &t.ReceivedAt,
-		(*zeronull.Timestamptz)(&t.CreatedAt), (*zeronull.Timestamptz)(&t.ValidFrom),
+		(*zeronull.Timestamptz)(&t.CreatedAt), (*zeronull.Timestamptz)(&t.ValidFrom), &t.IsImported,
 	}
 }

@@ -53,7 +53,6 @@ func (h *orderHolder) wasPlacedAt(at time.Time) bool {
 func (h *orderHolder) findPlacing() time.Time {
 	plain := make([]experiment.OrderTotal, len(h.totals))
 	for i, t := range h.totals {
-		t.IsImported = true
 		plain[i] = t.OrderTotal
 	}
 	return experiment.Placed(plain)

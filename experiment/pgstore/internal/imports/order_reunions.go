@@ -24,7 +24,7 @@ func identityKeysSQL(key string) string {
 // followTimelineSQL distributes an order's events over the tenures $1 to $4. Each event goes to the tenure with which it ends, and leaves a
 // copy in each earlier tenure in which it was in effect. A refund's copies are made only from the refund itself, so that their IDs prevent
 // duplicates. Refunds from files stay, and so do plain totals from files unless $5 is true. An event from the API that names a merged ID
-// of a buyer is treated as that buyer's event. So is any plain total, because an application can derive IDs that look like those of files.
+// of a buyer is treated as that buyer's event. So is any plain total, because release 0.5 did not mark the IDs that an application derived.
 // A cancellation up to the time $6 after a table's change of the buyer is meant for the earlier buyer, whichever ID it names.
 //
 //nolint:gochecknoglobals // The statement is built once from the list of fields.
@@ -53,7 +53,7 @@ WITH tenure AS (
 			AND (t.unit_key <> f.buyer OR $5 AND f.items_total = 0 AND f.occurred_at <= t.since + $6::interval)
 	) carried (is_carried)
 ), leaving AS (
-	SELECT id, holder AS unit_key, 'purchase' AS type, occurred_at, received_at, sender, new_stamp AS created_at,
+	SELECT id, id_origin, holder AS unit_key, 'purchase' AS type, occurred_at, received_at, sender, new_stamp AS created_at,
 		` + strings.Replace(tables.PlainColumnsSQL("p."), "p.order_id", "held_order AS order_id", 1) + `, new_from AS valid_from, until AS left_at
 	FROM placement p
 	WHERE until > coalesce(own_from, occurred_at) AND until < coalesce(valid_until, 'infinity') AND (type = 'purchase' OR valid_until IS NOT NULL AND items_total >= 0)

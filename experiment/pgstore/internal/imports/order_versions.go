@@ -340,7 +340,7 @@ func (w *orderWrites) continueOrder(u *orderUpdate, e *experiment.Event, start t
 }
 
 func (w *orderWrites) append(e *experiment.Event, buyer experiment.UnitKey, validFrom, now time.Time) {
-	w.events.Append(e, buyer, now)
+	w.events.AppendDerived(e, buyer, now)
 	w.validFrom = append(w.validFrom, validFrom)
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/experiment/pgstore/internal/tables"
+	"github.com/xpd-platform/xpd/internal/ordertable"
 	"github.com/xpd-platform/xpd/internal/words"
 )
 
@@ -38,7 +39,7 @@ func (c eventContent) matchesRow(r eventRow) bool {
 // hasOtherTime reports whether a row has a time that xpd ignores. A UUID identifies an event whatever its time, and an order's total can
 // have the time of its purchase event.
 func (c eventContent) hasOtherTime(r eventRow, defaultTime time.Time) bool {
-	return isDerived(r.id) && !tables.IsOrderTotal(r.event) && !r.event.OccurredAt.Equal(defaultTime) && c.at.Sub(r.event.OccurredAt).Abs() >= time.Second
+	return ordertable.LooksDerived(r.id) && !tables.IsOrderTotal(r.event) && !r.event.OccurredAt.Equal(defaultTime) && c.at.Sub(r.event.OccurredAt).Abs() >= time.Second
 }
 
 func valueOrZero[T any](p *T) (value T) {

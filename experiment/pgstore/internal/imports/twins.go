@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/ordertable"
 	"github.com/xpd-platform/xpd/internal/rowid"
 )
 
@@ -58,15 +59,14 @@ type twin struct {
 	value                     *float64
 
 	isFromBrowser, isVersion bool
+	hasDerivedID             bool // xpd has derived the event's ID
 	isOwn                    bool // the event has the unit that the row names
 	hasContentID             bool // a file without event IDs has stored the event under that unit
 }
 
-// isFromAPI reports whether an application has sent the event. An application can derive IDs too, but a file's row has no creation stamp.
-func (t twin) isFromAPI() bool { return !t.isVersion && (!isDerived(t.id) || !t.createdAt.IsZero()) }
-
-// isDerived reports whether id is a UUID of version 5, as xpd derives for the rows of files.
-func isDerived(id experiment.EventID) bool { return id[6]>>4 == 5 }
+// isFromAPI reports whether an application has sent the event. Release 0.5 did not mark the IDs that an application derived, but a
+// file's row has no creation stamp.
+func (t twin) isFromAPI() bool { return !t.isVersion && (!t.hasDerivedID || !t.createdAt.IsZero()) }
 
 // listContentIDs returns the IDs that files without event IDs give to e. A file may lack the columns for the order ID, the item and the value.
 func listContentIDs(e *experiment.Event, item string) (ids []experiment.EventID) {
@@ -205,7 +205,7 @@ func (t twin) compareWith(r eventRow, origin experiment.IDOrigin) matchLevel {
 	switch {
 	case t.hasOtherDetails(e), !allowsSkew && !canBeSameTime(t.at, e.OccurredAt):
 		return separateEvents
-	case origin == experiment.IDsFromColumn && t.isOwn && !t.hasContentID && t.order == e.Order && (!t.isFromAPI() || !isDerived(r.id)):
+	case origin == experiment.IDsFromColumn && t.isOwn && !t.hasContentID && t.order == e.Order && (!t.isFromAPI() || !ordertable.LooksDerived(r.id)):
 		return separateEvents // The source has given the events different IDs.
 	case isRefundWithoutOrder && t.order != "":
 		return possiblySameEvent // The twin may name an unknown order, and then counts nowhere.

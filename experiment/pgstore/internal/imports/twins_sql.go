@@ -23,7 +23,7 @@ WITH batch AS (SELECT * FROM unnest($1::uuid[], $2::timestamptz[], $3::timestamp
 SELECT i - 1, e.id, e.unit_key, e.type, e.occurred_at, e.value, e.items_total, e.discounts, coalesce(e.currency::text, ''), coalesce(e.order_id, ''),
 	CASE WHEN jsonb_typeof(e.properties -> 'item') = 'string' THEN e.properties ->> 'item' ELSE '' END,
 	CASE WHEN e.type LIKE '(%' THEN coalesce(e.properties ->> '` + twinProperty + `', '') ELSE '' END,
-	e.received_at, e.created_at, coalesce(e.sender, 1) > 1,
+	e.received_at, e.created_at, coalesce(e.sender, 1) > 1, ` + fromFileSQL + `,
 	CASE WHEN e.order_id IS NULL THEN false ELSE ` + ordertable.FromTableSQL + ` END
 FROM (
 	TABLE batch
@@ -101,7 +101,7 @@ func (b eventBatch) readTwins(ctx context.Context, tx pgx.Tx, rows []eventRow) (
 	found, _ := tx.Query(ctx, readSpansSQL, units, since, until, slices.Collect(maps.Keys(types))) //nolint:rowserrcheck // ForEachRow returns the errors.
 	_, err := pgx.ForEachRow(found, []any{
 		&i, (*[16]byte)(&t.id), (*[16]byte)(&t.unit), &e.Type, &e.OccurredAt, &e.Value, &e.ItemsTotal, &e.Discounts, &e.Currency, &e.Order, &t.item, &repeats,
-		&t.receivedAt, (*zeronull.Timestamptz)(&t.createdAt), &t.isFromBrowser, &t.isVersion,
+		&t.receivedAt, (*zeronull.Timestamptz)(&t.createdAt), &t.isFromBrowser, &t.hasDerivedID, &t.isVersion,
 	}, func() error {
 		r := spans[i].row
 		e.ID, e.Unit = t.id, r.event.Unit
@@ -110,11 +110,11 @@ func (b eventBatch) readTwins(ctx context.Context, tx pgx.Tx, rows []eventRow) (
 			twins.ofSkipped[t.id] = twinID
 			twins.claims[twinID] = append(twins.claims[twinID], skippedRow{e.OccurredAt, !hasContentID(&e, t.item)})
 		} else if isInBatch[t.id] {
-			twins.isCounted[t.id] = !strings.HasPrefix(e.Type, "(") && isDerived(t.id) && t.createdAt.IsZero()
+			twins.isCounted[t.id] = !strings.HasPrefix(e.Type, "(") && t.hasDerivedID && t.createdAt.IsZero()
 		} else {
 			t.fields, t.at, t.order, t.value = fieldsOf(&e), e.OccurredAt, e.Order, valueOf(&e)
 			t.isOwn = r.unit == t.unit && !r.isAnonymous
-			t.hasContentID = t.isOwn && isDerived(t.id) && hasContentID(&e, t.item)
+			t.hasContentID = t.isOwn && t.hasDerivedID && hasContentID(&e, t.item)
 			twins.add(r.unit, t)
 		}
 		return nil

@@ -11,9 +11,10 @@ import (
 
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/internal/eventfields"
+	"github.com/xpd-platform/xpd/internal/ordertable"
 )
 
-// EventColumnsSQL lists the columns that all writers of events set. Only the events API also sets created_at.
+// EventColumnsSQL lists the columns that all writers of events set. Only the events API also sets created_at and id_origin.
 func EventColumnsSQL() string {
 	return `id, unit_key, type, occurred_at, received_at, sender, ` + PlainColumnsSQL("")
 }
@@ -25,8 +26,9 @@ func eventValuesSQL() string {
 
 // unnestSQL returns a table e with the rows of Events.Args. The optional column valid_from takes one more argument.
 func unnestSQL(hasValidFrom bool) string {
-	parameters := `$1::uuid[], $2::uuid[], $3::text[], $4::timestamptz[], $5::timestamptz[], $6::int2[], $7::timestamptz[], ` + plainParametersSQL(numFixedArgs+1)
-	columns := `id, unit_key, type, occurred_at, received_at, sender, created_at, ` + PlainColumnsSQL("")
+	parameters := `$1::uuid[], $2::uuid[], $3::text[], $4::timestamptz[], $5::timestamptz[], $6::int2[], $7::timestamptz[], $8::int2[], ` +
+		plainParametersSQL(numFixedArgs+1)
+	columns := `id, unit_key, type, occurred_at, received_at, sender, created_at, id_origin, ` + PlainColumnsSQL("")
 	if hasValidFrom {
 		parameters += fmt.Sprintf(`, $%d::timestamptz[]`, numFixedArgs+len(eventfields.Plain())+1)
 		columns += `, valid_from`
@@ -35,7 +37,7 @@ func unnestSQL(hasValidFrom bool) string {
 }
 
 // numFixedArgs is the number of arguments in Events.Args that precede the plain fields.
-const numFixedArgs = 7
+const numFixedArgs = 8
 
 // unerasedEventsSQL returns a table e with the rows of Events.Args, except for the events that occurred or were created before their
 // unit's erasure.
@@ -64,8 +66,8 @@ ON CONFLICT DO NOTHING`
 var (
 	// InsertEventsSQL takes Events.Args and returns the IDs of the inserted events.
 	InsertEventsSQL = `
-INSERT INTO event_intake (` + EventColumnsSQL() + `, created_at)
-SELECT ` + eventValuesSQL() + `
+INSERT INTO event_intake (` + EventColumnsSQL() + `, created_at, id_origin)
+SELECT ` + eventValuesSQL() + `, e.id_origin
 FROM ` + unerasedEventsSQL() + IfNewEventSQL + `
 RETURNING id`
 
@@ -106,6 +108,7 @@ func SenderOf(e *experiment.Event) experiment.Sender {
 type EventBatch struct {
 	Events     []experiment.Event
 	ReceivedAt time.Time
+	IsImported bool // The events are the rows of files, which a recovery stores again.
 }
 
 // Events has one array for each column of the table event, sorted by ID and without duplicate IDs.
@@ -115,6 +118,7 @@ type Events struct {
 	occurred, Received []time.Time
 	senders            []int16
 	created            []zeronull.Timestamptz
+	origins            []zeronull.Int2
 	plain              []plainColumn // see findColumn
 
 	distinctUnits Units
@@ -133,7 +137,7 @@ func (c *Events) UnitArgs() []any {
 
 // Args returns the arguments of InsertEventsSQL, ReplaceEventsSQL and KeepEarliestEventsSQL.
 func (c *Events) Args() []any {
-	args := []any{c.IDs, c.units, c.types, c.occurred, c.Received, c.senders, c.created}
+	args := []any{c.IDs, c.units, c.types, c.occurred, c.Received, c.senders, c.created, c.origins}
 	for i, f := range eventfields.Plain() {
 		args = append(args, c.findColumn(i).toArray(f))
 	}
@@ -159,14 +163,15 @@ func (c *Events) Sender(id [16]byte) experiment.Sender {
 func NewEvents(batches []EventBatch) Events {
 	type received struct {
 		experiment.Event
-		at time.Time
+		at         time.Time
+		isImported bool
 	}
 	var events []received
 	units := map[experiment.UnitKey]experiment.Unit{}
 	for _, r := range batches {
 		arrived := Arrivals{}
 		for _, e := range r.Events {
-			events = append(events, received{e, r.ReceivedAt.Add(arrived.NextDelay(&e))})
+			events = append(events, received{e, r.ReceivedAt.Add(arrived.NextDelay(&e)), r.IsImported})
 		}
 	}
 	slices.SortStableFunc(events, func(a, b received) int {
@@ -181,23 +186,27 @@ func NewEvents(batches []EventBatch) Events {
 		if at := slices.MinFunc([]time.Time{e.CreatedAt, e.OccurredAt}, compareStamps); at.After(c.latest[key]) {
 			c.latest[key] = at
 		}
-		if e.CreatedAt.IsZero() && looksLikeImportedRefund(&e.Event) {
-			e.CreatedAt = e.at
+		if e.isImported {
+			c.AppendDerived(&e.Event, key, e.at)
+		} else {
+			c.Append(&e.Event, key, e.at)
 		}
-		c.Append(&e.Event, key, e.at)
 	}
 	c.distinctUnits = NewUnits(units)
 	return c
 }
 
-// looksLikeImportedRefund reports whether a server's refund has a UUID of version 5, as a file's refund does. Only a creation stamp then
-// shows that the refund may follow its order to another buyer.
-func looksLikeImportedRefund(e *experiment.Event) bool {
-	return e.ID[6]>>4 == 5 && e.Order != "" && e.ItemsTotal != nil && *e.ItemsTotal < 0 && SenderOf(e) == experiment.SenderServer
+// Append adds an event from the API, of the unit with the given key, to the columns of Args. It neither sorts the events nor adds the unit.
+func (c *Events) Append(e *experiment.Event, key experiment.UnitKey, receivedAt time.Time) {
+	c.AppendDerived(e, key, receivedAt)
+	if ordertable.LooksDerived(e.ID) {
+		c.origins[len(c.origins)-1] = ordertable.IDFromApplication
+	}
 }
 
-// Append adds an event of the unit with the given key to the columns of Args. It neither sorts the events nor adds the unit.
-func (c *Events) Append(e *experiment.Event, key experiment.UnitKey, receivedAt time.Time) {
+// AppendDerived is Append for an event whose ID xpd has derived.
+func (c *Events) AppendDerived(e *experiment.Event, key experiment.UnitKey, receivedAt time.Time) {
+	c.origins = append(c.origins, 0)
 	c.senders = append(c.senders, int16(SenderOf(e)))
 	c.IDs = append(c.IDs, e.ID)
 	c.units = append(c.units, key)
