@@ -1,18 +1,13 @@
 package report_test
 
 import (
-	"context"
 	"fmt"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/google/uuid"
-	"github.com/jackc/pgx/v5"
-
 	"github.com/xpd-platform/xpd/experiment"
-	"github.com/xpd-platform/xpd/experiment/pgstore"
 	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/report/months"
 )
@@ -20,15 +15,7 @@ import (
 // loadOrderFile loads a file whose only row is the order 7 of January, and returns the warnings.
 func (s *story) loadOrderFile(buyer string, total int64) (warnings string) {
 	s.t.Helper()
-	row := newOrder(buyer, "7", dayOf2025(time.January, 10), total)
-	row.ID = experiment.EventID(uuid.NewSHA1(uuid.Nil, fmt.Append(nil, buyer, total)))
-	testkit.NoError(s.t, s.Feeding().StoreFileEvents(s.t.Context(), pgstore.EventFile{IDs: experiment.IDsFromContent}, []experiment.Event{row},
-		func(_ context.Context, _ pgx.Tx, store func() (experiment.ImportResult, error)) error {
-			result, err := store()
-			warnings = strings.Join(result.Remarks, "\n")
-			return err
-		}))
-	return warnings
+	return s.loadRows(newOrder(buyer, "7", dayOf2025(time.January, 10), total))
 }
 
 // listBuyersAt returns the units that had the order at a time.

@@ -120,18 +120,19 @@ type eventParser struct {
 	e Events
 	*unitColumn
 
-	id         int // the index of the column with the line's ID in the source system
-	item       itemColumn
-	at         *timeColumn
-	changedAt  *timeColumn
-	values     []*valueColumn // one for each entry of Events.Columns
-	log        *eventLog      // nil unless the file is an event log, with one event per line
-	money      *moneyColumns
-	properties *propertyColumns
-	audit      *cellAudit
-	duplicates duplicateEvents
-	orders     repeatedOrders
-	example    string // a description of the first purchase
+	id           int // the index of the column with the line's ID in the source system
+	item         itemColumn
+	at           *timeColumn
+	changedAt    *timeColumn
+	values       []*valueColumn // one for each entry of Events.Columns
+	log          *eventLog      // nil unless the file is an event log, with one event per line
+	money        *moneyColumns
+	properties   *propertyColumns
+	audit        *cellAudit
+	duplicates   duplicateEvents
+	orders       repeatedOrders
+	example      string // a description of the first purchase
+	explainsUnit bool   // example says that whole amounts are minor units
 }
 
 func pluralize(n int64, noun string) string {
@@ -216,10 +217,28 @@ func (p *eventParser) remarks() []string {
 	notes = slices.Concat(notes, p.log.listRemarks(),
 		p.at.listRemarks("an event on the day of its user's exposure counts as before the exposure, and an event on the day of a stop as before the stop"),
 		p.changedAt.listRemarks("a change on the day of an experiment's stop counts as before the stop"))
+	if p.at.index < 0 && p.e.OccurredAt.IsZero() {
+		notes = append(notes, "the rows have no time, so the events count from now, in every running experiment of their users")
+	}
 	if p.example != "" {
 		notes = append(notes, "the first purchase is "+p.example)
 	}
 	return append(notes, p.duplicates.listRemarks()...)
+}
+
+// recordExample describes the first purchase. If that purchase is in a currency without minor units, the first purchase whose unit is only
+// the default is described too.
+func (p *eventParser) recordExample(purchase client.ImportedEvent) {
+	if p.explainsUnit {
+		return
+	}
+	explanation := p.money.explainUnit(purchase.Currency)
+	if p.example == "" {
+		p.example = describePurchase(purchase) + explanation
+	} else if explanation != "" {
+		p.example += ", and a later purchase is " + describePurchase(purchase) + explanation
+	}
+	p.explainsUnit = explanation != ""
 }
 
 func (p *eventParser) parse(row tabular.Row) ([]client.ImportedEvent, error) {
@@ -261,9 +280,7 @@ func (p *eventParser) parse(row tabular.Row) ([]client.ImportedEvent, error) {
 			return nil, err
 		}
 		events = append(events, purchase)
-		if p.example == "" {
-			p.example = describePurchase(purchase) + p.money.explainUnit(purchase.Currency)
-		}
+		p.recordExample(purchase)
 	}
 	p.audit.checkLine(fields, events)
 	for i := range events {

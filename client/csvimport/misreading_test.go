@@ -73,6 +73,7 @@ func TestImportEvents_asksForTheUnitOfWholeAmounts(t *testing.T) {
 		{"a symbol", "user,total\na,20 €", "EUR", "", asks},
 		{"a code", "user,total\na,EUR 20", "", "", asks},
 		{"no minor unit", "user,total\na,¥20", "JPY", "", "purchase of 20 JPY"},
+		{"a later currency with a minor unit", "user,total,code\na,20,JPY\nb,20,EUR", "", "", "a later purchase is 0.20 EUR, because whole amounts"},
 		{"a currency format", euros, "EUR", "", asks},
 		{"a currency code as format", encodeStyledAmount(t, excelize.Style{CustomNumFmt: new(`[$CHF-807] 0`)}), "CHF", "", asks},
 		{"decimal places", encodeStyledAmount(t, excelize.Style{NumFmt: 4}), "EUR", "", asks},
@@ -81,8 +82,21 @@ func TestImportEvents_asksForTheUnitOfWholeAmounts(t *testing.T) {
 		{"minor", euros, "EUR", "minor", "purchase of 0.20 EUR"},
 	} {
 		e := csvimport.Events{UnitType: "user", UnitColumn: "user", ItemsTotalColumn: "total", Currency: c.currency, Reading: csvimport.Reading{WholeAmounts: c.unit}}
+		if strings.Contains(c.file, ",code\n") {
+			e.CurrencyColumn = "code"
+		}
 		if got := previewImport(t, writeInput(t, c.file), e); !strings.Contains(got, c.want) {
 			t.Errorf("%s:\n%s\nwant %s", c.name, got, c.want)
+		}
+	}
+}
+
+func TestImportEvents_notesZerosThatBecomeEvents(t *testing.T) {
+	t.Parallel()
+	for file, isNoted := range map[string]bool{"user,orders\na,0\nb,2": true, "user,orders\na,1\nb,2": false, "user,orders\na,0\nb,1": false} {
+		e := csvimport.Events{UnitType: "user", UnitColumn: "user", Columns: []csvimport.EventColumn{{Type: "order", Column: "orders"}}}
+		if got := previewImport(t, writeInput(t, file), e); strings.Contains(got, "0 yields an event too") != isNoted {
+			t.Errorf("%q:\n%s", file, got)
 		}
 	}
 }

@@ -43,6 +43,7 @@ type valueColumn struct {
 	sawZero, sawOne, sawOther bool // whether 0, 1 and any other number were seen
 	points, commas            bool // whether a decimal point and a decimal comma were seen
 	zeroIsFalse               bool // 0 yields no event
+	hasZeroEvent              bool // 0 has yielded an event
 }
 
 // inspect examines a line's cell, and reports whether further lines can be skipped.
@@ -78,8 +79,12 @@ func (c *valueColumn) resolveFormat() {
 	c.zeroIsFalse = c.Bool || c.sawZero && !c.sawOther && !c.Number
 }
 
-// remark explains how a column of only 1 and 0 was read. It returns "" for other columns.
+// remark explains how the zeros of a column without an explicit type were read. It returns "" for other columns.
 func (c *valueColumn) remark() string {
+	if c.hasZeroEvent && !c.Number {
+		return fmt.Sprintf("column %s has other numbers than 1 and 0, so 0 yields an event too, which conversion and count metrics count "+
+			"(use a metric of the kind mean, or the filter value > 0)", c.Column)
+	}
 	if !c.zeroIsFalse || c.Bool {
 		return ""
 	}
@@ -113,6 +118,7 @@ func (c *valueColumn) read(fields []string) (value *float64, happened bool, err 
 	if err != nil || math.IsNaN(v) || math.IsInf(v, 0) {
 		return nil, false, fmt.Errorf("%s must be a number, TRUE or FALSE", c.Column)
 	}
+	c.hasZeroEvent = c.hasZeroEvent || v == 0
 	return &v, true, nil
 }
 

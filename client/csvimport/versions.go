@@ -43,6 +43,9 @@ func (p *eventParser) readChangeTime(row tabular.Row, purchase *client.ImportedE
 	}
 	if !purchase.ChangedAt.IsZero() {
 		purchase.ClearedProperties = p.properties.listCleared(row, purchase.Properties)
+		if p.money.discounts >= 0 && purchase.Discounts == nil { // Only a file without the column keeps the stored discounts.
+			purchase.Discounts = new(int64)
+		}
 	}
 	return err
 }

@@ -43,6 +43,9 @@ func (r *run) writePart(ctx context.Context, part *convert.Part, reload bool, ho
 		if to.Events.ID != "" {
 			file.IDs = experiment.IDsFromColumn
 		}
+		if file.IsQuery && to.Events.Discounts != "" {
+			zeroMissingDiscounts(part.Events)
+		}
 		return r.o.Rows.StoreFileEvents(ctx, file, part.Events, within)
 	case len(part.Attributes) > 0:
 		return r.o.Rows.Attributes(ctx, part.Attributes, within)
@@ -93,4 +96,13 @@ func (r *run) table() table {
 		return table{&feed.Table{Name: stagingName(r.id), Columns: r.To.Table.Columns}, r.Name}
 	}
 	return table{r.To.Table, r.Name}
+}
+
+// zeroMissingDiscounts takes a null in a query's column of discounts for 0. Only a query without that column keeps an order's stored discounts.
+func zeroMissingDiscounts(events []experiment.Event) {
+	for i, e := range events {
+		if e.Order != "" && e.ItemsTotal != nil && *e.ItemsTotal > 0 && e.Discounts == nil {
+			events[i].Discounts = new(int64)
+		}
+	}
 }

@@ -382,6 +382,9 @@ func (im *assignmentImport) reconcileWithStored(ctx context.Context, tx pgx.Tx) 
 		if _, err := tx.Exec(ctx, correctExposedAtSQL, runID, defaultTime, im.Exposed); err != nil {
 			return fmt.Errorf("cannot correct the times of exposures: %w", err)
 		}
+		if err := im.warnOfShiftedTimes(ctx, tx); err != nil {
+			return err
+		}
 	}
 	if im.Exposed {
 		if _, err := tx.Exec(ctx, importExposuresSQL, runID, defaultTime, im.now); err != nil {

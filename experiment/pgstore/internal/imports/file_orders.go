@@ -329,11 +329,11 @@ func (b eventBatch) describeRepeatedRefunds(ctx context.Context, tx pgx.Tx) ([]s
 			refunds = append(refunds, *r.event)
 		}
 	}
-	repeated, err := findRepeatedRefunds(ctx, tx, refunds)
+	repeated, err := findRepeatedRefunds(ctx, tx, refunds, b.file.IDs)
 	if err != nil {
 		return nil, fmt.Errorf("cannot compare refunds with the stored refunds: %w", err)
 	}
-	const text = "another refund with the same timestamp is stored, and both refunds are subtracted; " +
+	const text = "another refund with the same timestamp or amount is stored, and both refunds are subtracted; " +
 		"if the new refund includes or corrects the earlier refund, void the earlier refund"
 	if len(repeated) > 0 && repeated[0] == "" {
 		return append(describeOrders(repeated[1:], text), "a refund that counts without an order: "+text), nil

@@ -127,18 +127,21 @@ SELECT ARRAY(
 		AND ((e.order_id, e.unit_key) IN (SELECT * FROM unnest($1::text[], $2))) IS TRUE
 	ORDER BY 1)`
 
-	// repeatedRefundsSQL returns the orders for which a new refund has the timestamp of a stored refund. A stored refund
-	// that the batch lists too is a separate refund.
+	// repeatedRefundsSQL returns the orders for which a new refund has the timestamp of a stored refund. If $6 is true, an equal amount
+	// of the same order from a file is enough. A stored refund that the batch lists too is a separate refund. The statement reads each unit once.
 	repeatedRefundsSQL = `
+WITH batch AS MATERIALIZED (
+	SELECT * FROM unnest($1::text[], $2::uuid[], $3::timestamptz[], $4::uuid[], $5::bigint[]) batch (order_id, unit_key, occurred_at, id, items_total)
+	WHERE NOT EXISTS (SELECT FROM event WHERE id = batch.id OFFSET 0)
+), stored AS MATERIALIZED (
+	SELECT coalesce(e.order_id, '') AS order_id, e.unit_key, e.occurred_at, e.items_total, e.order_id IS NOT NULL AND NOT ` + fromAPISQL + ` AS is_order_row
+	FROM event e
+	WHERE e.unit_key = ANY (ARRAY(SELECT unit_key FROM batch)) AND e.type = 'purchase' AND e.items_total < 0 AND e.id NOT IN (SELECT unnest($4))
+)
 SELECT ARRAY(
-	SELECT DISTINCT batch.order_id FROM unnest($1::text[], $2::uuid[], $3::timestamptz[], $4::uuid[]) batch (order_id, unit_key, occurred_at, id)
-	CROSS JOIN LATERAL (
-		SELECT e.id FROM event e
-		WHERE e.unit_key = batch.unit_key AND e.occurred_at = batch.occurred_at AND coalesce(e.order_id, '') = batch.order_id AND e.type = 'purchase' AND e.items_total < 0
-		OFFSET 0
-	) stored
-	WHERE stored.id NOT IN (SELECT unnest($4)) AND NOT EXISTS (SELECT FROM event WHERE id = batch.id)
-	ORDER BY 1)`
+	SELECT order_id FROM batch WHERE ((order_id, unit_key, occurred_at) IN (SELECT order_id, unit_key, occurred_at FROM stored)) IS TRUE
+		OR $6 AND ((order_id, unit_key, items_total) IN (SELECT order_id, unit_key, items_total FROM stored WHERE is_order_row)) IS TRUE
+	GROUP BY 1 ORDER BY 1)`
 )
 
 // findRefundedOrders returns the IDs of the orders that have a stored refund.
@@ -151,19 +154,21 @@ func findRefundedOrders(ctx context.Context, tx pgx.Tx, orders []*fileOrder) (re
 	return refunded, err
 }
 
-// findRepeatedRefunds returns the orders for which a new refund has the timestamp of a stored refund. The order "" stands for the refunds
-// without an order ID.
-func findRepeatedRefunds(ctx context.Context, tx pgx.Tx, events []experiment.Event) (repeated []string, err error) {
+// findRepeatedRefunds returns the orders for which a new refund has the timestamp of a stored refund or, if the refunds have no IDs of
+// their own, the amount of a stored refund. The order "" stands for the refunds without an order ID.
+func findRepeatedRefunds(ctx context.Context, tx pgx.Tx, events []experiment.Event, origin experiment.IDOrigin) (repeated []string, err error) {
 	var orders []string
 	var units, ids [][16]byte
 	var times []time.Time
+	var totals []int64
 	for i := range events {
 		if e := &events[i]; e.ItemsTotal != nil && *e.ItemsTotal < 0 {
 			orders, units, times, ids = append(orders, e.Order), append(units, e.Unit.Key()), append(times, e.OccurredAt), append(ids, e.ID)
+			totals = append(totals, *e.ItemsTotal)
 		}
 	}
 	if len(orders) > 0 {
-		err = tx.QueryRow(ctx, repeatedRefundsSQL, orders, units, times, ids).Scan(&repeated)
+		err = tx.QueryRow(ctx, repeatedRefundsSQL, orders, units, times, ids, totals, origin == experiment.IDsFromContent).Scan(&repeated)
 	}
 	return repeated, err
 }

@@ -102,6 +102,20 @@ func TestImportAssignments_withoutExposure(t *testing.T) {
 	}
 }
 
+func TestImportAssignments_notesAnotherTimeZone(t *testing.T) {
+	t.Parallel()
+	s := storetest.Start(t, storetest.Options(storetest.NewDB(t)))
+	storetest.MustLayer(t, s, "checkout")
+	storetest.MustRun(t, s, storetest.EvenSplit("button", "checkout", 0, 5000))
+	row, at := storetest.Imported(1, "green"), time.Date(2025, 1, 10, 9, 7, 13, 0, time.UTC)
+	for _, shift := range []time.Duration{0, 0, 77 * time.Minute, 24 * time.Hour, 5 * time.Hour} {
+		row.At = at.Add(shift)
+		if notes := importInto(t, s, "button", true, row).Remarks; (len(notes) > 0) != (shift == 5*time.Hour) {
+			t.Errorf("a row that is %v later has the notes %q", shift, notes)
+		}
+	}
+}
+
 func TestImportAssignments_refused(t *testing.T) {
 	t.Parallel()
 	s := storetest.Start(t, storetest.Options(storetest.NewDB(t)))

@@ -84,20 +84,16 @@ func (o *knownOrder) isRepeated() bool {
 	return slices.ContainsFunc(o.sent, func(t twin) bool { return t.fields.matchAmountsOf(o.row.event) })
 }
 
-// findDiscounts returns the discounts of the last stored total that the row repeats. A version ignores earlier versions, because its table
-// may have removed their discounts.
-func (o *knownOrder) findDiscounts(isVersion bool) (discounts int64) {
-	totals := slices.Clone(o.sent)
-	if !isVersion {
-		totals = slices.Concat(totals, o.versions, o.rows)
-	}
+// findDiscounts returns the discounts of the last stored total that the row repeats, and those of the last stored total.
+func (o *knownOrder) findDiscounts() (repeated, last int64) {
+	totals := slices.Concat(o.sent, o.versions, o.rows)
 	slices.SortStableFunc(totals, func(a, b twin) int { return a.receivedAt.Compare(b.receivedAt) })
 	for _, t := range totals {
-		if t.fields.matchAmountsOf(o.row.event) {
-			discounts = t.fields.discounts
+		if last = t.fields.discounts; t.fields.matchAmountsOf(o.row.event) {
+			repeated = last
 		}
 	}
-	return discounts
+	return repeated, last
 }
 
 // isCurrent reports whether the row repeats the application's effective total. The application must have sent a total.

@@ -276,6 +276,7 @@ type orderWrites struct {
 
 	changed          int // the number of versions that have an effect
 	corrected, moved []*orderUpdate
+	misdated         []string // the orders whose file has another time of placing, but only in an outdated version
 }
 
 // add plans the changes for one version.
@@ -318,6 +319,9 @@ func (w *orderWrites) continueOrder(u *orderUpdate, e *experiment.Event, start t
 	e.Order = h.order
 	if !u.isOutdated() && !last.hasSameAmount(newOrderTotal(e, time.Time{})) {
 		w.corrected = append(w.corrected, u)
+	}
+	if u.isPartial && u.isOutdated() && !isSameTime(last.OccurredAt, u.OccurredAt) {
+		w.misdated = append(w.misdated, u.Order)
 	}
 	if u.changesBuyer() || u.namesEarlierBuyer() {
 		w.reunions, buyer = append(w.reunions, tables.OrderKey{Unit: u.Unit, Order: u.Order}), u.Unit.Key()

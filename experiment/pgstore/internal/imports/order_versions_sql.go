@@ -20,6 +20,9 @@ const (
 	reusedIDWarning = "another order has the same ID, or the order has both a new buyer and a new time; " +
 		"if the orders come from different tables, give each table's IDs a prefix, or else the orders can replace each other; if they are one order, it can count for both buyers"
 
+	misdatedWarning = "the row has an earlier time of change than a stored version, so the order keeps the time of placing of its last version; " +
+		"if the earlier load had a wrong time zone, load the file again with the order's time as --changed-at-column, or as a feed's changed_at"
+
 	// findAbsentSQL takes anonymous order IDs. It returns the zero-based indexes of the removed orders, and those of the anonymous orders.
 	findAbsentSQL = `
 SELECT coalesce(array_agg(i - 1) FILTER (WHERE removed.is_anonymous IS NOT NULL), '{}'),
@@ -157,9 +160,9 @@ type versionStore struct {
 	file EventFile
 	now  time.Time
 
-	changed          int // the number of versions that have an effect
-	corrected, moved []*orderUpdate
-	reusedIDs        []string
+	changed             int // the number of versions that have an effect
+	corrected, moved    []*orderUpdate
+	reusedIDs, misdated []string
 }
 
 func (s *versionStore) storeAll(ctx context.Context, updates []*orderUpdate, others []experiment.Event) error {
@@ -285,6 +288,7 @@ func (s *versionStore) storeRound(ctx context.Context, round []*orderUpdate) (wa
 		w.add(u, s.file, s.now)
 	}
 	s.changed, s.corrected, s.moved = s.changed+w.changed, append(s.corrected, w.corrected...), append(s.moved, w.moved...)
+	s.misdated = append(s.misdated, w.misdated...)
 	return waiting, w.execute(ctx, s.tx)
 }
 
@@ -324,7 +328,7 @@ func (s *versionStore) listWarnings(ctx context.Context) ([]string, error) {
 		return nil, fmt.Errorf("compare the orders with other stored events: %w", err)
 	}
 	return slices.Concat(
-		describeOrders(s.reusedIDs, reusedIDWarning), describeOrders(refunded, refundedTotalWarning),
+		describeOrders(s.reusedIDs, reusedIDWarning), describeOrders(refunded, refundedTotalWarning), describeOrders(slices.Compact(slices.Sorted(slices.Values(s.misdated))), misdatedWarning),
 		describeOrders(leftBehind, "the earlier buyer keeps the refunds from feeds and imports; load the refunds again with the new buyer"),
 	), nil
 }

@@ -97,7 +97,7 @@ func (b eventBatch) chooseTwin(r eventRow, twins storedTwins, isTaken map[experi
 // skipRepeatedRows removes the rows that xpd has under another event ID from the batch. It returns these rows as voided events, unless an
 // earlier batch has stored the rows. The twin of a skipped row gets the fields and properties that only the row has.
 func skipRepeatedRows(ctx context.Context, tx pgx.Tx, b *eventBatch) (voided []eventRow, notes []string, err error) {
-	found, _, err := b.findRepetitions(ctx, tx, func(e *experiment.Event) bool { return !tables.IsOrderTotal(e) })
+	found, twins, err := b.findRepetitions(ctx, tx, func(e *experiment.Event) bool { return !tables.IsOrderTotal(e) })
 	if err == nil {
 		notes, err = completeTwins(ctx, tx, found)
 	}
@@ -106,8 +106,9 @@ func skipRepeatedRows(ctx context.Context, tx pgx.Tx, b *eventBatch) (voided []e
 	}
 	if err != nil {
 		return nil, nil, fmt.Errorf("compare rows with the stored events: %w", err)
-	} else if len(found) == 0 {
-		return nil, nil, nil
+	}
+	if notes = append(notes, b.warnOfCorrectedRows(twins, found)...); len(found) == 0 {
+		return nil, notes, nil
 	}
 	var asTwins []eventRow
 	isSkipped := map[experiment.EventID]bool{}
@@ -202,6 +203,25 @@ func completeTwins(ctx context.Context, tx pgx.Tx, found []repetition) (notes []
 		_, err = tx.Exec(ctx, completeTwinsSQL, ids, orders, values, confirmed)
 	}
 	return notes, err
+}
+
+// warnOfCorrectedRows returns a warning if rows without IDs differ from stored rows only in their numbers, so that both count.
+func (b eventBatch) warnOfCorrectedRows(twins storedTwins, found []repetition) []string {
+	hasTwin := map[experiment.EventID]bool{}
+	for _, r := range found {
+		hasTwin[r.id] = true
+	}
+	var rows int
+	for _, r := range b.rows {
+		if b.file.IDs == experiment.IDsFromContent && r.event.Order == "" && !hasTwin[r.id] && twins.mayCorrectRow(r) {
+			rows++
+		}
+	}
+	if rows == 0 {
+		return nil
+	}
+	return []string{"stored " + words.CountNoun(rows, "event") + " with the user, the type and the time of an earlier row, but other amounts or another value; " +
+		"both events count, so void the earlier events if the rows correct them"}
 }
 
 func warnOfTwins(found []repetition) []string {

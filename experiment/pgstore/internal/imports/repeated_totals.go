@@ -17,7 +17,7 @@ const (
 	voidedOrderWarning       = "the row was skipped, because it repeats a purchase that was voided; to count the order again, send it through the API"
 	erasedOrderWarning       = "the row was skipped, because xpd has the order under an erased buyer; to correct the order, load the row with --changed-at-column"
 	keptDiscountsNote        = "the row has no discounts, so the order keeps its stored discounts; to remove the discounts, give the row discounts of 0"
-	lostDiscountsWarning     = "the row has another total and no discounts, so the order loses the discounts of its purchase event; to keep them, load the discounts too"
+	lostDiscountsWarning     = "the row has another total and no discounts, so the order loses the discounts of its earlier total; to keep them, load the discounts too"
 	versionPropertiesWarning = "the file's properties do not fully apply to %s, whose versions come from a trigger, a query or a file with times of change " +
 		"and lack %s; stopped runs and changed orders get these properties only if the versions have them"
 )
@@ -39,8 +39,12 @@ func (p *totalsPlan) add(o knownOrder, isVersion, isCounted bool) {
 		return
 	}
 	e := *r.event
-	if discounts := o.findDiscounts(isVersion); e.Discounts == nil && discounts != 0 {
+	switch discounts, last := o.findDiscounts(); {
+	case e.Discounts != nil, *e.ItemsTotal == 0:
+	case discounts != 0:
 		e.Discounts, p.edited[r.id], p.discounted = &discounts, &e, append(p.discounted, e.Order)
+	case last != 0 && !isCounted:
+		p.undiscounted = append(p.undiscounted, e.Order)
 	}
 	if isVersion {
 		return
@@ -56,9 +60,6 @@ func (p *totalsPlan) add(o knownOrder, isVersion, isCounted bool) {
 		}
 	case len(o.sent) > 0:
 		p.corrections = append(p.corrections, r.asTwin(o.sent[0]))
-		if e.Discounts == nil && o.sent[len(o.sent)-1].fields.discounts != 0 && *e.ItemsTotal > 0 {
-			p.undiscounted = append(p.undiscounted, e.Order)
-		}
 	case len(o.versions) > 0:
 		p.ofVersions = append(p.ofVersions, r.asTwin(o.versions[0]))
 	}

@@ -82,7 +82,7 @@ func (b eventBatch) warnOfTimelessRows(ctx context.Context, tx pgx.Tx, now time.
 		return nil, fmt.Errorf("compare rows without a time with the stored events: %w", err)
 	}
 	var skipped []time.Time
-	var repeated int
+	var repeated, changed int
 	for _, r := range rows {
 		alike := stored[unitAndType{r.unit, r.event.Type}]
 		if len(alike) == 0 {
@@ -95,7 +95,13 @@ func (b eventBatch) warnOfTimelessRows(ctx context.Context, tx pgx.Tx, now time.
 			}
 		} else if slices.ContainsFunc(alike, func(t timelessEvent) bool { return t.mayRepeat(r.event, columns) }) {
 			repeated++
+		} else if slices.ContainsFunc(alike, func(t timelessEvent) bool { return t.mayUpdate(r.event, columns) }) {
+			changed++
 		}
+	}
+	if changed > 0 {
+		warnings = append(warnings, "stored "+words.CountNoun(changed, "event")+" without a time, although an earlier file without times has other amounts or values for the "+
+			"same users; both events count, so void the earlier events if the rows are updated totals")
 	}
 	if len(skipped) > 0 {
 		warnings = append(warnings, fmt.Sprintf("skipped %s without a time, because the same users have had equal events since %s; if the rows are new events, "+
@@ -107,6 +113,11 @@ func (b eventBatch) warnOfTimelessRows(ctx context.Context, tx pgx.Tx, now time.
 			"of the same users; unless the rows are new events, these events count twice: void them, and load a source with the same columns every time")
 	}
 	return warnings, nil
+}
+
+// mayUpdate reports whether a row could be a later total of the stored event, from another import of a file with one row per user.
+func (t timelessEvent) mayUpdate(e *experiment.Event, columns columnSet) bool {
+	return t.columns == columns && !columns.hasSourceID && !columns.hasOrder && t.item == itemOf(e) && t.at.UnixMicro() != e.OccurredAt.UnixMicro()
 }
 
 // mayRepeat reports whether a row could be the stored event, loaded with other columns.

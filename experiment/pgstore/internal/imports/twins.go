@@ -101,6 +101,14 @@ type storedTwins struct {
 	ofSkipped map[experiment.EventID]experiment.EventID // the twin of each row that an earlier batch has skipped
 	claims    map[experiment.EventID][]skippedRow       // the rows that each twin stands for
 	isCounted map[experiment.EventID]bool               // the rows of the batch that a file has stored, and that are not voided
+	hasRow    map[rowKey]bool                           // the events without an order that files without event IDs have stored
+}
+
+// rowKey has the fields of a row's derived ID that a corrected value or amount leaves unchanged.
+type rowKey struct {
+	unit            experiment.UnitKey
+	eventType, item string
+	microsecond     int64
 }
 
 type secondKey struct {
@@ -123,7 +131,7 @@ type skippedRow struct {
 func newStoredTwins() storedTwins {
 	return storedTwins{
 		bySecond: map[secondKey][]twin{}, byOrder: map[orderKey][]twin{}, ofSkipped: map[experiment.EventID]experiment.EventID{},
-		claims: map[experiment.EventID][]skippedRow{}, isCounted: map[experiment.EventID]bool{},
+		claims: map[experiment.EventID][]skippedRow{}, isCounted: map[experiment.EventID]bool{}, hasRow: map[rowKey]bool{},
 	}
 }
 
@@ -132,7 +140,15 @@ func (s storedTwins) add(unit experiment.UnitKey, t twin) {
 	s.bySecond[key] = append(s.bySecond[key], t)
 	if t.order != "" {
 		s.byOrder[orderKey{unit, t.order}] = append(s.byOrder[orderKey{unit, t.order}], t)
+	} else if t.hasContentID {
+		s.hasRow[rowKey{unit, t.fields.eventType, t.item, t.at.UnixMicro()}] = true
 	}
+}
+
+// mayCorrectRow reports whether a new row has the unit, the type and the time of a stored row.
+func (s storedTwins) mayCorrectRow(r eventRow) bool {
+	_, isStored := s.isCounted[r.id]
+	return !isStored && s.hasRow[rowKey{r.unit, r.event.Type, itemOf(r.event), r.event.OccurredAt.UnixMicro()}]
 }
 
 // listTwins returns the events that a row may repeat. For the refund of an order, the closest event is first.
