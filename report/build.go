@@ -95,7 +95,7 @@ func (r *reading) buildReport(ctx context.Context, e experiment.Experiment, isFr
 		if result, err = r.readResults(ctx, req, &out); err != nil || out.MovedOut {
 			return err
 		}
-		uncounted, err := req.events.FindUncounted(ctx, e, *cmp.Or(pace.First, &e.Run.StartedAt))
+		uncounted, err := req.events.FindUncounted(ctx, e, req.first)
 		uncounted.CopyTo(&out)
 		return err
 	})
@@ -158,6 +158,7 @@ type reportRequest struct {
 	weights  []analysis.Weight
 	settings Settings
 	events   eventsql.Scope
+	first    time.Time        // about when the first unit was exposed
 	sink     *pipeline.Status // the ClickHouse sink that may compute the report, or nil
 }
 
@@ -167,10 +168,11 @@ func (r *reading) prepareRequest(ctx context.Context, v eventsql.View, e experim
 	if err != nil {
 		return reportRequest{}, pace, err
 	}
-	r.runAge.Store(int64(r.now.Sub(*cmp.Or(pace.First, &e.Run.StartedAt))))
+	first := *cmp.Or(pace.First, &e.Run.StartedAt)
+	r.runAge.Store(int64(r.now.Sub(first)))
 	weights, err := v.Weights(ctx, e.ID)
 	events := eventsql.NewScope(v, *e.Run, settings, r.now).Stratified(analysis.StrataOf(e, weights)).Keeping(e)
-	return reportRequest{e: e, weights: weights, settings: settings, events: events}, pace, err
+	return reportRequest{e: e, weights: weights, settings: settings, events: events, first: first}, pace, err
 }
 
 // readResults fills a report from the run's final result if that can serve it, and otherwise from raw events.
@@ -208,6 +210,10 @@ func (r *Reporter) fillFromEvents(ctx context.Context, req reportRequest, out *R
 	if err != nil {
 		return result, err
 	}
+	earlierMismatch, err := analysis.FindEarlierMismatch(ctx, req.events, req.e, req.weights, req.first, req.events.Horizon)
+	if err != nil {
+		return result, err
+	}
 	blank := *out
 	fill := func(s analysis.Source) error {
 		*out, result.design = blank, analysis.NewDesign(req.e, req.weights)
@@ -225,6 +231,7 @@ func (r *Reporter) fillFromEvents(ctx context.Context, req reportRequest, out *R
 		return result, err
 	}
 	out.Source, result.newAnalyses = source, newAnalyses
+	earlierMismatch.ApplyTo(&out.SRM)
 	out.Checks, err = req.events.Check(ctx, req.e, out.Exposed())
 	return result, err
 }

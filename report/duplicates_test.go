@@ -1,6 +1,7 @@
 package report_test
 
 import (
+	"context"
 	"slices"
 	"testing"
 	"time"
@@ -9,6 +10,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/lostwrites"
 	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/report/content"
 )
@@ -89,5 +91,56 @@ func TestReport_warnsOfSuspectedDuplicates(t *testing.T) {
 	expectText(t, r, `In a sample of 30 units, xpd seems to have 13 events of the type "rounds" from two sources`, "another buyer than the application for 3 orders")
 	if !slices.Contains(r.Gist().Troubles, "sources overlap") {
 		t.Errorf("the summary has the problems %q", r.Gist().Troubles)
+	}
+}
+
+func TestReport_warnsOfAFileThatWasLoadedInTwoTimeZones(t *testing.T) {
+	t.Parallel()
+	s := newStory(t, func(d *experiment.Definition) {
+		d.Metrics = append(d.Metrics, experiment.Metric{Key: "rounds", Kind: experiment.MetricCount, Event: "rounds"})
+	})
+	users := s.exposeNewUnits("a", 5)
+	at := s.now().Truncate(time.Minute).Add(2*time.Hour + time.Second)
+	load := func(shifts ...time.Duration) []content.SuspectedDuplicates {
+		var rows []experiment.Event
+		for _, shift := range shifts {
+			for _, user := range users {
+				rows = append(rows, newRoundsEvent(user, at.Add(shift), 1), newOrder(user, "of "+user, at.Add(shift), -10))
+			}
+		}
+		s.advanceClock(48 * time.Hour)
+		s.storeRows(rows...)
+		s.advanceClock(time.Hour)
+		return s.readCurrentReport().SuspectedDuplicates
+	}
+	if got := slices.Concat(load(0, 20*time.Hour, 21*time.Hour), load(time.Hour+time.Second)); got != nil {
+		t.Errorf("separate events are suspected: %+v", got)
+	}
+	want := []content.SuspectedDuplicates{{Event: "purchase", Refunded: 5, Units: 5}, {Event: "rounds", Events: 5, Units: 5}}
+	if got := load(-time.Hour); !slices.Equal(got, want) {
+		t.Errorf("the suspected duplicates are %+v, want %+v", got, want)
+	}
+}
+
+func TestReport_warnsOfEventsFromBothSQLAndHTTP(t *testing.T) {
+	t.Parallel()
+	s := newStory(t, func(*experiment.Definition) {})
+	s.runStore(t)
+	users := s.exposeNewUnits("a", 2)
+	send := func(ctx context.Context) []content.SuspectedDuplicates {
+		at := s.now()
+		events := []experiment.Event{newOrder(users[0], "7", at, 100), newOrder(users[0], "7", at, -10), purchase(users[1], at, 100, "EUR")}
+		for i := range events {
+			events[i].ID = experiment.EventID(uuid.New())
+		}
+		testkit.Must(s.Record(ctx, events))(t)
+		s.advanceClock(time.Minute)
+		return s.readCurrentReport().SuspectedDuplicates
+	}
+	if got := slices.Concat(send(lostwrites.WithSQLOrigin(t.Context())), send(lostwrites.WithSQLOrigin(t.Context()))); got != nil {
+		t.Errorf("the events of one source are suspected: %+v", got)
+	}
+	if got, want := send(t.Context()), []content.SuspectedDuplicates{{Event: "purchase", Events: 1, Refunded: 1, Units: 2}}; !slices.Equal(got, want) {
+		t.Errorf("the suspected duplicates are %+v, want %+v", got, want)
 	}
 }

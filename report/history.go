@@ -102,6 +102,7 @@ func (r *reading) buildHistory(ctx context.Context, e experiment.Experiment, q c
 		edit.Author = "" // A share link shows the history to outsiders.
 		out.Warnings = append(out.Warnings, edit.Warning())
 	}
+	out.Warnings = append(out.Warnings, warnOfDilution(out, versions)...)
 	if e.PlannedUnits > 0 {
 		fullReport, err := r.buildReport(ctx, e, false, q.Settings)
 		if err != nil {

@@ -45,7 +45,7 @@ func (m Metric) Adjust(units []Unit, scope Scope, control string) map[string]Eff
 	effects := map[string]Effect{}
 	byTreatment := groupBy(all, func(o observation) string { return o.treatment })
 	for treatment, group := range byTreatment {
-		if pairs := pairStrata(byTreatment[control], group, units, m.Per != ""); treatment != control && m.hasEnoughContributors(pairs) {
+		if pairs := pairStrata(byTreatment[control], group, m.Per != ""); treatment != control && m.hasEnoughContributors(pairs) {
 			effects[treatment] = m.compareAdjusted(pairs, slopes)
 		}
 	}
@@ -142,16 +142,13 @@ type pair struct {
 	weight             float64
 }
 
-// pairStrata returns the strata in which both arms have a standard error. The weights count all exposed units, but are at most twice
-// the weights that the observations would give.
-func pairStrata(control, treatment []observation, exposed []Unit, isRatio bool) (pairs []pair) {
-	countExposed := func(like observation) (n float64) {
-		for _, u := range exposed {
-			if u.Treatment == like.treatment && u.Stratum == like.stratum {
-				n++
-			}
+// pairStrata returns the strata in which both arms have a standard error. The weights count the units, or the denominators of a ratio.
+func pairStrata(control, treatment []observation, isRatio bool) (pairs []pair) {
+	sizeOf := func(group []observation) (size float64) {
+		for _, o := range group {
+			size += o.per
 		}
-		return n
+		return size
 	}
 	stratumOf := func(o observation) int { return o.stratum }
 	treated, controls := groupBy(treatment, stratumOf), groupBy(control, stratumOf)
@@ -159,28 +156,27 @@ func pairStrata(control, treatment []observation, exposed []Unit, isRatio bool) 
 		dropSmallStrata(treated)
 		dropSmallStrata(controls)
 	}
-	weighObservations := func(p pair) float64 { return 1 / (1/float64(len(p.control)) + 1/float64(len(p.treatment))) }
-	var byExposure, byObservations float64
 	for stratum, c := range controls {
 		if t := treated[stratum]; len(t) > 0 && !math.IsNaN(estimateSquaredError(c)+estimateSquaredError(t)) {
-			p := pair{c, t, 1 / (1/countExposed(c[0]) + 1/countExposed(t[0]))}
-			pairs, byExposure, byObservations = append(pairs, p), byExposure+p.weight, byObservations+weighObservations(p)
+			pairs = append(pairs, pair{c, t, 1 / (1/sizeOf(c) + 1/sizeOf(t))})
 		}
-	}
-	for i, p := range pairs {
-		pairs[i].weight = min(p.weight/byExposure, 2*weighObservations(p)/byObservations)
 	}
 	return pairs
 }
 
-// dropSmallStrata removes the strata with fewer than ten observations, unless that would remove all strata.
+// dropSmallStrata removes the strata with fewer than ten observations, unless they have more than a fifth of the observations.
 func dropSmallStrata(strata map[int][]observation) {
 	isSmall := func(_ int, group []observation) bool { return len(group) < 10 }
+	var small, large int
 	for stratum, group := range strata {
-		if !isSmall(stratum, group) {
-			maps.DeleteFunc(strata, isSmall)
-			return
+		if isSmall(stratum, group) {
+			small += len(group)
+		} else {
+			large += len(group)
 		}
+	}
+	if large >= 4*small {
+		maps.DeleteFunc(strata, isSmall)
 	}
 }
 

@@ -56,7 +56,11 @@ func BeatControl(r Report) (keys []string) {
 // decide returns the plain-language conclusion, the winner's key (or ""), and the status of that conclusion.
 func decide(r Report) (answer, winner string, standing Standing) {
 	if r.SRM.Mismatch {
-		return "No valid result: sample ratio mismatch (SRM). The group sizes do not match the weights, so no number in this report can be trusted.", "", Invalid
+		cause := "The group sizes do not match the weights"
+		if r.SRM.EarlierDay != "" {
+			cause = "The group sizes did not match the weights during a part of the run"
+		}
+		return "No valid result: sample ratio mismatch (SRM). " + cause + ", so no number in this report can be trusted.", "", Invalid
 	}
 	c, reason := r.rankByFirstGoal()
 	var named []Result // the treatments that the answer is about
@@ -76,7 +80,7 @@ func decide(r Report) (answer, winner string, standing Standing) {
 	case len(r.Withdrawals) > 0:
 		return c.noWinnerText() + " However, the time in which a treatment was withdrawn may hide an effect.", "", Open
 	default:
-		return c.noWinnerText(), "", Open
+		return c.noWinnerText() + c.metric.currencyCaveat(), "", Open
 	}
 	if winner != "" && c.canHaveWinner {
 		answer += " " + winner + " is the winner."
@@ -84,7 +88,7 @@ func decide(r Report) (answer, winner string, standing Standing) {
 	if c.leader != nil && len(c.rivals) == 0 {
 		answer += c.alsoBeatsText()
 	}
-	caveats := c.caveatsText(r, named) + r.Checks.interactionCaveat() + r.missingEventsCaveat() + r.LateHistory.caveat()
+	caveats := c.caveatsText(r, named) + c.metric.currencyCaveat() + r.Checks.interactionCaveat() + r.missingEventsCaveat() + r.LateHistory.caveat()
 	if answer, standing = answer+caveats, Sure; caveats != "" || len(r.Warnings) > 0 {
 		standing = Doubtful
 	}

@@ -3,6 +3,7 @@ package content
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/xpd-platform/xpd/internal/words"
 )
@@ -16,6 +17,30 @@ func moreCurrencies(n int) string {
 		return "1 more currency"
 	}
 	return fmt.Sprintf("%d more currencies", n)
+}
+
+// currencyCaveat returns the sentence to append to an answer that is based on m, or "".
+func (m Metric) currencyCaveat() string {
+	if !m.CurrenciesDiffer {
+		return ""
+	}
+	return " However, the treatments differ in the currencies that their buyers pay in, and this result covers only " + m.Currency + "."
+}
+
+// currencyWarnings returns one warning for all metrics whose buyers have moved between currencies, or no warning.
+func (r Report) currencyWarnings() []string {
+	var keys []string
+	for _, m := range r.Metrics {
+		if m.CurrenciesDiffer {
+			keys = append(keys, m.Metric)
+		}
+	}
+	if keys == nil {
+		return nil
+	}
+	return []string{"The treatments differ in the currencies that their buyers pay in. xpd analyzes each currency separately, so a gain or a loss on " +
+		strings.Join(keys, ", ") + " may only be sales that have moved to another currency. To compare the sums, send each order's value in one currency as a " +
+		"property, and use a metric of the kind mean."}
 }
 
 // ShownCurrencies returns the results in additional currencies (m.Others) to display, and a note about the omitted currencies.

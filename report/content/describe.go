@@ -179,6 +179,11 @@ func (m Metric) comparisonNotes() (notes []string) {
 	if len(notes) > general {
 		notes = append(notes, "the values cover different periods: do not compare them across rows")
 	}
+	for _, r := range m.Results {
+		if c := r.Comparison; c != nil && c.Stratified != nil {
+			notes = append(notes, exclusionLines([]exclusion{{c.Stratified.Omitted, "units of " + r.Treatment + " and the control in periods with too little data"}})...)
+		}
+	}
 	return append(notes, m.adjustmentNotes()...)
 }
 

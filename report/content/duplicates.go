@@ -23,7 +23,7 @@ type SuspectedDuplicates struct {
 func (d SuspectedDuplicates) warnings() (out []string) {
 	sample := "In a sample of " + words.CountNoun(d.Units, "unit")
 	if d.Events > 0 {
-		out = append(out, fmt.Sprintf("%s, xpd seems to have %s of the type %q from two sources, such as a file or a table and the API. Metrics count such "+
+		out = append(out, fmt.Sprintf("%s, xpd seems to have %s of the type %q from two sources, such as a file and the API, or one file in two time zones. Metrics count such "+
 			"an event twice. Give an order the same ID in all sources. Load a file again, which voids the copies that xpd can identify, and void any other copies.", sample, words.CountNoun(d.Events, "event"), d.Event))
 	}
 	if d.OtherBuyer > 0 {
@@ -39,7 +39,7 @@ func (d SuspectedDuplicates) warnings() (out []string) {
 			"Send the same amounts from both sources, or report orders only from the table, and void the wrong events.", sample, words.CountNoun(d.Overruled, "order")))
 	}
 	if d.Refunded > 0 {
-		out = append(out, fmt.Sprintf("%s, a refund may be subtracted twice for %s, because two sources have reported refunds, or a total already "+
+		out = append(out, fmt.Sprintf("%s, a refund may be subtracted twice for %s, because two sources or loads have reported refunds, or a total already "+
 			"includes the refund. Load totals from before refunds, load refunds from one source, and void any remaining copy.", sample, words.CountNoun(d.Refunded, "order")))
 	}
 	return out

@@ -12,7 +12,7 @@ type DoubtfulCondition struct {
 	Metric   string `json:"metric"`
 	Event    string `json:"event"`
 	Property string `json:"property"`
-	Problem  string `json:"problem"`           // One of unknown_property, not_a_number, not_a_boolean and similar_value.
+	Problem  string `json:"problem"`           // One of unknown_property, not_a_number, not_a_boolean, similar_value and several_currencies.
 	Example  string `json:"example,omitempty"` // A value that the condition misses.
 }
 
@@ -22,11 +22,17 @@ const (
 	NotANumber      = "not_a_number"
 	NotABoolean     = "not_a_boolean"
 	SimilarValue    = "similar_value"
+
+	SeveralCurrencies = "several_currencies"
 )
 
 func (c DoubtfulCondition) warning() string {
 	if c.Problem == UnknownProperty {
 		return fmt.Sprintf("The filter of %s tests the property %s, which no %s event of the exposed units has. Check the spelling of the name.", c.Metric, c.Property, c.Event)
+	}
+	if c.Problem == SeveralCurrencies {
+		return fmt.Sprintf("The filter of %s compares %s with one number in several currencies, although the number is another amount of money in each. "+
+			"Add a condition on currency.", c.Metric, c.Property)
 	}
 	consequence := map[string]string{
 		NotANumber:   "That is not a number, so the comparison treats the property as missing.",

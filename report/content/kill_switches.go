@@ -45,6 +45,17 @@ func (r Report) killSwitchWarning() string {
 		"To see the effects without that time, select a date range that ends before it."
 }
 
+// DilutionWarnings describes KillSwitches and Withdrawals.
+func (r Report) DilutionWarnings() (warnings []string) {
+	if len(r.KillSwitches) > 0 {
+		warnings = append(warnings, r.killSwitchWarning())
+	}
+	if len(r.Withdrawals) > 0 {
+		warnings = append(warnings, r.withdrawalWarning())
+	}
+	return warnings
+}
+
 // withdrawalWarning explains how withdrawals affect the results. r must have at least one withdrawal.
 func (r Report) withdrawalWarning() string {
 	return fmt.Sprintf("Units of %s did not get their treatment while it was withdrawn, but their events count, which dilutes the effects. "+

@@ -1,6 +1,7 @@
 package content
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 
@@ -43,6 +44,33 @@ func (h *LateHistory) caveat() string {
 		return ""
 	}
 	return " However, the adjusted result of " + strings.Join(h.Baselines, ", ") + " may be biased, because the baseline has orders that a treatment may have changed."
+}
+
+// The values of Report.OrderProblems.
+const (
+	LineItems       = "line_items"       // an order has different totals with one timestamp, which were sent together
+	ExcessDiscounts = "excess_discounts" // an order's discounts exceed its total
+	RepeatedRefunds = "repeated_refunds" // the API has received equal refunds of an order with one timestamp
+)
+
+// orderWarnings describes StrayRefunds and OrderProblems.
+func (r Report) orderWarnings() (out []string) {
+	if r.StrayRefunds > 0 {
+		out = append(out, "The refunds of "+words.CountNoun(r.StrayRefunds, "order")+" are not subtracted, because they name another user than the order, "+
+			"such as a guest. Merge the two IDs if they belong to one user, or else void the refunds and send them with the order's buyer.")
+	}
+	texts := map[string]string{
+		LineItems: "Some orders have several purchase events with one timestamp and different totals, of which only the last counts. " +
+			"If these events are line items, the sales are too low. Send one event with the order's total.",
+		ExcessDiscounts: "Some orders have discounts above their total, and so count with negative sales. Send the total before discounts, " +
+			"and only the part of a voucher that the order has used.",
+		RepeatedRefunds: "Some orders have equal refunds with one timestamp, which are all subtracted. If a refund was sent again under another " +
+			"event ID, void the copy, and keep the ID in retries.",
+	}
+	for _, problem := range r.OrderProblems {
+		out = append(out, cmp.Or(texts[problem], "Some orders have the problem "+problem+"."))
+	}
+	return out
 }
 
 // IgnoredCorrection says that corrections of orders have changed a property, although a metric's where reads the first value.

@@ -235,6 +235,8 @@ func (c *ranking) caveatsText(r Report, named []Result) (text string) {
 	for _, result := range named {
 		if text += c.laterDataText(result); c.leader != nil {
 			text += worseMetricsText(r, result)
+		} else {
+			text += c.betterCurrenciesText(result)
 		}
 	}
 	for _, h := range c.metric.HeadToHead {
@@ -243,6 +245,22 @@ func (c *ranking) caveatsText(r Report, named []Result) (text string) {
 		}
 	}
 	return text
+}
+
+// betterCurrenciesText returns a sentence that lists the other currencies in which a losing treatment beats the control, or "".
+func (c *ranking) betterCurrenciesText(loser Result) string {
+	var currencies []string
+	for _, in := range c.metric.Currencies()[1:] {
+		if slices.ContainsFunc(in.Results, func(r Result) bool {
+			return r.Treatment == loser.Treatment && r.Comparison != nil && in.Direction(*r.Comparison, c.alpha) > 0
+		}) {
+			currencies = append(currencies, in.Currency)
+		}
+	}
+	if len(currencies) == 0 {
+		return ""
+	}
+	return " However, " + loser.Treatment + " is better than the control on " + c.metric.Metric + " in " + joinNames(currencies) + "."
 }
 
 // laterDataText returns a sentence if the latest analysis disagrees with an earlier verdict on a treatment, and

@@ -33,6 +33,16 @@ type Report struct {
 	OtherUnitTypes []OtherUnitType `json:"other_unit_types,omitempty"`
 	// SuspectedDuplicates lists the event types whose imported events seem to repeat events from another source.
 	SuspectedDuplicates []SuspectedDuplicates `json:"suspected_duplicates,omitempty"`
+	// Present if exposed units have events under another spelling of their ID.
+	LookalikeIDs *LookalikeIDs `json:"lookalike_ids,omitempty"`
+	// The number of orders with a refund that is not subtracted, because the refund names another user than the order.
+	StrayRefunds int64 `json:"stray_refunds,omitempty"`
+	// The problems in a sample of the orders: line_items, excess_discounts and repeated_refunds.
+	OrderProblems []string `json:"order_problems,omitempty"`
+	// The event types of which over a quarter of the counted events precede the exposure.
+	EarlyEvents []string `json:"early_events,omitempty"`
+	// The keys of the funnels whose window hides more completed later attempts in one treatment than in another.
+	RetriedFunnels []string `json:"retried_funnels,omitempty"`
 	// Set in a holdout report, whose two groups appear as treatments and whose time range appears as the run.
 	Domain      string           `json:"domain,omitempty"`
 	State       experiment.State `json:"state"`
@@ -194,6 +204,9 @@ type SRM struct {
 	Exposed  figure.ChiSquare `json:"exposed"`   // The same test for the exposed units.
 	Watched  figure.Number    `json:"p_watched"` // The smaller of the two always-valid p-values.
 	Mismatch bool             `json:"mismatch"`  // The assigned or the exposed units do not match the weights.
+
+	// If the totals match the weights, the first date in UTC that ended with a mismatch. The check fails if that imbalance is still large.
+	EarlierDay string `json:"earlier_day,omitempty"`
 }
 
 // Metric compares the treatments on one metric.
@@ -218,6 +231,10 @@ type Metric struct {
 	Unsigned *Unsigned     `json:"unsigned,omitempty"`
 
 	UnmatchedFilter string `json:"unmatched_filter,omitempty"` // Why the metric's filter matches none of the exposed units' events.
+
+	CurrenciesDiffer bool `json:"currencies_differ,omitempty"` // The share of the buyers who pay in the main currency depends on the treatment.
+
+	UnevenExclusions []UnevenExclusion `json:"uneven_exclusions,omitempty"` // The reasons that exclude events of mostly one treatment.
 
 	Factors           []FactorEffect `json:"factors,omitempty"`            // The effects of the factors of a factorial experiment.
 	FactorsUntestable string         `json:"factors_untestable,omitempty"` // Why the data allow no test of these effects, in plain language.
@@ -376,6 +393,9 @@ type Intervals struct {
 type Stratified struct {
 	Periods int           `json:"periods"`
 	Control figure.Number `json:"control"` // The weighted value of the control in these periods.
+
+	// For a ratio or a quantile: the units with data, of the treatment and the control, in the shared periods that have too little data to count.
+	Omitted int64 `json:"omitted,omitempty"`
 }
 
 // Adjusted is the effect after adjusting for the units' behavior before exposure (CUPED).

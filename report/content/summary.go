@@ -121,6 +121,8 @@ func (r Report) problems() (out []string) {
 	addIf(r.Missing != nil, "needs removed events")
 	addIf(len(r.OtherUnitTypes) > 0, "events name another unit type")
 	addIf(len(r.SuspectedDuplicates) > 0, "sources overlap")
+	addIf(r.StrayRefunds > 0, "refunds are missing")
+	addIf(len(r.currencyWarnings()) > 0, "buyers moved between currencies")
 	addIf(r.LateHistory.caveat() != "", "baseline may be biased")
 	addIf(len(r.Edits) > 0, "edited during the run")
 	addIf(r.Checks.interactionCaveat() != "", "interacts with another experiment")

@@ -120,6 +120,11 @@ func (r Report) writeSegment(b *strings.Builder, s Segment) {
 
 // write writes the results of the sample ratio mismatch check for the assigned and the exposed units.
 func (s SRM) write(b *strings.Builder) {
+	if s.EarlierDay != "" && s.Mismatch {
+		writeParagraph(b, "", "sample ratio mismatch (SRM) check: FAILED")
+		writeParagraph(b, "", s.DescribeEarlierDay()+" Do not trust the results below.")
+		return
+	}
 	writeParagraph(b, "", "sample ratio mismatch (SRM) check: "+srmText(s.ChiSquare, s.Mismatch))
 	if s.Exposed.P.Defined {
 		writeParagraph(b, "", "SRM check of exposed units: "+srmText(s.Exposed, s.Mismatch))
@@ -127,6 +132,18 @@ func (s SRM) write(b *strings.Builder) {
 	if s.Mismatch {
 		writeParagraph(b, "", "The group sizes do not match the weights. Do not trust the results below.")
 	}
+}
+
+// DescribeEarlierDay explains a mismatch that the totals no longer show. It returns "" if there was none.
+func (s SRM) DescribeEarlierDay() string {
+	text := "The group sizes did not match the weights at the end of " + s.EarlierDay + " (UTC). "
+	switch {
+	case s.EarlierDay == "":
+		return ""
+	case s.Mismatch:
+		return text + "The totals match the weights only because a later imbalance offsets that one, so the treatments have units from different periods."
+	}
+	return text + "Later units have diluted that sample ratio mismatch (SRM), but it can still bias the results. Compare a date range that starts after the mismatch."
 }
 
 // srmText describes one chi-square test of the group sizes. mismatch is the verdict of the always-valid test, which

@@ -18,7 +18,10 @@ func Warn(r Report) []string {
 	if r.VerdictChange != nil {
 		out = slices.Insert(out, 0, r.VerdictChange.warning())
 	}
-	out = append(out, r.UncountedEventWarnings()...)
+	if r.SRM.EarlierDay != "" && !r.SRM.Mismatch {
+		out = append(out, r.SRM.DescribeEarlierDay())
+	}
+	out = slices.Concat(out, r.UncountedEventWarnings(), r.currencyWarnings())
 	var unsigned, outOfRange []string
 	for _, m := range r.Metrics {
 		if m.UnmatchedFilter != "" {
@@ -27,17 +30,15 @@ func Warn(r Report) []string {
 		if m.DefinedAs != nil && dividesCountByItself(*m.DefinedAs) {
 			out = append(out, "The metric "+m.Metric+" is always 1, because its filter also applies to its denominator. To divide by all events, set per_filter to true.")
 		}
-		unsigned = append(unsigned, m.unsignedParts()...)
+		for _, u := range m.UnevenExclusions {
+			out = append(out, u.warning(m.Metric))
+		}
+		out, unsigned = append(out, m.capWarnings()...), append(unsigned, m.unsignedParts()...)
 		if n := m.LeftOut.OutOfRange; n > 0 {
 			outOfRange = append(outOfRange, m.Metric+" excludes "+words.CountNoun(n, "event")+" with out-of-range numbers")
 		}
 	}
-	if len(r.KillSwitches) > 0 {
-		out = append(out, r.killSwitchWarning())
-	}
-	if len(r.Withdrawals) > 0 {
-		out = append(out, r.withdrawalWarning())
-	}
+	out = append(out, r.DilutionWarnings()...)
 	if unsigned != nil {
 		out = append(out, fmt.Sprintf("Browsers without a signed user token sent %s. Any visitor can forge such events for any user. "+
 			"Sign the unit IDs in your application, or set skip_unsigned in the metric.", strings.Join(unsigned, ", ")))
@@ -67,6 +68,33 @@ func Warn(r Report) []string {
 		out = append(out, warning)
 	}
 	return append(out, r.Checks.warnings()...)
+}
+
+// capWarnings returns a warning if the cap of m limits over a third of the units that have a value, in any currency. Such a cap does not
+// remove outliers, but hides most differences between the values.
+func (m Metric) capWarnings() []string {
+	const minCapped = 10
+	for i, in := range m.Currencies() {
+		var capped, valued int64
+		for _, r := range in.Results {
+			capped, valued = capped+r.Capped, valued+r.Converted
+		}
+		if capped < minCapped || 3*capped <= valued {
+			continue
+		}
+		name, advice := m.Metric, "Raise or remove the cap."
+		if i > 0 {
+			name += " in " + in.Currency
+		}
+		if m.DefinedAs != nil && m.DefinedAs.CapQuantile != 0 {
+			advice = "Raise or remove cap_quantile."
+		} else if len(m.Others) > 0 {
+			advice = "A fixed cap is the same number of minor units in every currency, so use cap_quantile instead."
+		}
+		return []string{fmt.Sprintf("The cap of %s limits %s of the %s units that have a value, so the metric hides most differences between their values. %s",
+			name, words.Count(capped), words.Count(valued), advice)}
+	}
+	return nil
 }
 
 // dividesCountByItself reports whether m is a filtered count of events whose denominator has the same events and the same filter.
@@ -105,7 +133,7 @@ func (m Metric) unsignedParts() (parts []string) {
 	return parts
 }
 
-// UncountedEventWarnings describes MissingHistory, LateHistory, IgnoredCorrections, DoubtfulConditions, OtherUnitTypes and SuspectedDuplicates.
+// UncountedEventWarnings describes the events that the metrics cannot use, or may count in another way than intended.
 func (r Report) UncountedEventWarnings() (warnings []string) {
 	if r.MissingHistory != nil {
 		warnings = append(warnings, "The adjustment for behavior before exposure lacks some events, so the effects can differ from the run's final result: "+
@@ -119,8 +147,19 @@ func (r Report) UncountedEventWarnings() (warnings []string) {
 	for _, o := range r.OtherUnitTypes {
 		warnings = append(warnings, o.warning())
 	}
+	if r.LookalikeIDs != nil {
+		warnings = append(warnings, r.LookalikeIDs.warning())
+	}
 	for _, d := range r.SuspectedDuplicates {
 		warnings = append(warnings, d.warnings()...)
 	}
-	return warnings
+	for _, event := range r.EarlyEvents {
+		warnings = append(warnings, fmt.Sprintf("Over a quarter of the counted events of the type %q precede the exposure by less than a minute. If these events "+
+			"lead to the exposure, the treatment cannot affect them, and they make the lifts look smaller. To exclude them, use xpd report --tolerance 0s.", event))
+	}
+	for _, key := range r.RetriedFunnels {
+		warnings = append(warnings, "Some units complete the funnel "+key+" only in a later attempt, and their share depends on the treatment. These units do not count, "+
+			"because the window starts at a unit's first attempt, so a treatment that causes earlier attempts looks worse. Compare the funnel without a window too.")
+	}
+	return append(warnings, r.orderWarnings()...)
 }

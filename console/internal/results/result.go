@@ -220,6 +220,8 @@ func (out *Result) countUnits(unit string) {
 		out.Units = append(out.Units, row)
 	}
 	switch {
+	case r.SRM.Mismatch && r.SRM.EarlierDay != "":
+		out.Split = out.nameUnits("Sample ratio mismatch (SRM): " + r.SRM.DescribeEarlierDay() + " Find the cause before you trust these results.")
 	case r.SRM.Mismatch:
 		out.Split = fmt.Sprintf("Sample ratio mismatch (SRM): the numbers of %s do not match the weights. Something, such as a redirect or an error on one page, "+
 			"loses or adds %s in one treatment. Find the cause before you trust these results.", words.Plural(unit), words.Plural(unit))

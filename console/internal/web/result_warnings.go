@@ -16,7 +16,7 @@ type MissingEvents []string
 
 // FindMissingInReport returns the warnings that a download of r must repeat.
 func FindMissingInReport(r content.Report) MissingEvents {
-	warnings := append(r.Missing.Warnings(), r.UncountedEventWarnings()...)
+	warnings := slices.Clone(r.Warnings)
 	if r.SRM.Mismatch || strings.HasPrefix(r.Answer, "Unreliable result: ") {
 		bias, _, _ := strings.Cut(r.Answer, ". ")
 		warnings = append(warnings, bias+".")
@@ -24,9 +24,6 @@ func FindMissingInReport(r content.Report) MissingEvents {
 	if p := r.Method.Plan; p != nil && p.Shown == content.AnalysisInterim && p.At != nil && len(r.Segments)+len(r.Days) == 0 {
 		warnings = append(warnings, fmt.Sprintf("The goal metrics show interim analysis %d of %d, which covers the units exposed by %s and omits later data.",
 			p.Look, p.Looks, p.At.UTC().Format("2006-01-02 15:04 MST")))
-	}
-	if warning := r.Breakdown.Warning(); warning != "" {
-		warnings = append(warnings, warning)
 	}
 	for _, m := range r.Metrics {
 		if slices.ContainsFunc(m.Results, func(result content.Result) bool { return result.Weighted != nil && len(result.Steps) > 0 }) {

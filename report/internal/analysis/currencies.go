@@ -28,6 +28,18 @@ func currencies(m experiment.Metric, rows []SumsRow) []string {
 	return names
 }
 
+// hasUnevenCurrencies reports whether the share of the buyers who pay in the main currency depends on the treatment.
+func hasUnevenCurrencies(m content.Metric) bool {
+	main, others := make([]float64, len(m.Results)), make([]float64, len(m.Results))
+	for i, r := range m.Results {
+		main[i] = float64(r.Converted)
+		for _, in := range m.Others {
+			others[i] += float64(in.Results[i].Converted)
+		}
+	}
+	return AreSharesUneven(others, main)
+}
+
 // setMainCurrency makes a currency the main currency of m, if m has results in that currency.
 func setMainCurrency(m *content.Metric, currency string) {
 	i := slices.IndexFunc(m.Others, func(in content.InCurrency) bool { return in.Currency == currency })

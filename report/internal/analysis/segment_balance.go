@@ -58,6 +58,12 @@ func hasUnevenConflicts(treatments []experiment.Treatment, counts []Count) bool 
 	return canMatter && testIndependence([][]float64{kept, excluded}) < unevenLevel
 }
 
+// AreSharesUneven reports whether the share of some units depends on the treatment. The slices have a count for each treatment.
+func AreSharesUneven(some, others []float64) bool {
+	const minUnits = 20 // The test is unreliable with fewer units.
+	return floats.Sum(some) >= minUnits && testIndependence([][]float64{some, others}) < unevenLevel
+}
+
 // testIndependence returns the p-value of Pearson's chi-square test for the contingency tables of independent samples.
 func testIndependence(tables ...[][]float64) float64 {
 	var statistic, df float64

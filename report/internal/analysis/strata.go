@@ -6,8 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"gonum.org/v1/gonum/floats"
-
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/report/content"
 	"github.com/xpd-platform/xpd/report/internal/robust"
@@ -97,48 +95,69 @@ func stratify(metricMethod method, m experiment.Metric, arms []Arm, control int,
 	for arm := range arms {
 		w.minUnits = append(w.minUnits, w.findMinUnits(arm))
 	}
-	byData := make([]float64, len(byStratum))
 	for s := range byStratum {
-		w.weights[s] = w.weigh(s, func(arm int) int64 { return arms[arm].unitsByStratum[s] })
-		byData[s] = w.weigh(s, func(arm int) int64 { return metricMethod.units(w.sums(s, arm)) })
-	}
-	if total := floats.Sum(byData); total > 0 && !metricMethod.weighsByExposure {
-		scale := maxOverweight * floats.Sum(w.weights) / total
-		for s := range byData {
-			w.weights[s] = min(w.weights[s], scale*byData[s])
-		}
+		w.weights[s] = w.weigh(s)
 	}
 	return w
 }
 
-// maxOverweight limits a stratum's weight to a multiple of the weight that its units with data would give. Ratios and quantiles omit the
-// other units, which are the majority in a young stratum.
-const maxOverweight = 2
+// sizeOf returns what an arm's value in a stratum is an average of: its units, its denominator, or the events of a quantile. The
+// weighted value is then close to the plain value, unless the arms have different shares of the strata.
+func (w *stratifiedSums) sizeOf(stratum, arm int) float64 {
+	switch s := w.sums(stratum, arm); {
+	case !w.omitsUnits():
+	case w.metric.Per != "":
+		return s.secondary.Sum
+	case s.quantile.Distribution != nil:
+		return float64(s.quantile.Distribution.Events)
+	}
+	return float64(w.arms[arm].unitsByStratum[stratum])
+}
 
-// weigh returns the weight of a stratum for the given numbers of units.
-func (w *stratifiedSums) weigh(stratum int, countUnits func(arm int) int64) float64 {
+// weigh returns the weight of a stratum.
+func (w *stratifiedSums) weigh(stratum int) float64 {
 	var inverse, others float64
 	for arm := range w.arms {
 		if arm != w.control && w.hasEstimate(stratum, arm) {
-			inverse, others = inverse+1/float64(countUnits(arm)), others+1
+			inverse, others = inverse+1/w.sizeOf(stratum, arm), others+1
 		}
 	}
 	if others == 0 || !w.hasEstimate(stratum, w.control) {
 		return 0
 	}
-	return 1 / (1/float64(countUnits(w.control)) + inverse/others)
+	return 1 / (1/w.sizeOf(stratum, w.control) + inverse/others)
 }
 
 // findMinUnits returns how many units with data an arm needs in a stratum. Two units give a standard error, but equal values often make
-// that error 0. A ratio or a quantile therefore waits for more units, unless no stratum has that many.
+// that error 0. A ratio or a quantile therefore waits for more units, unless that would omit over a fifth of the arm's units.
 func (w *stratifiedSums) findMinUnits(arm int) int64 {
-	omitsUnits := (w.metric.Per != "" || w.metric.Kind.Traits().Quantile) && !w.method.weighsByExposure
+	var all, inSmallStrata int64
 	for s := range w.byStratum {
-		if omitsUnits && w.method.units(w.sums(s, arm)) >= minUnitsPerArm {
-			return minUnitsPerArm
+		units := w.method.units(w.sums(s, arm))
+		if all += units; units < minUnitsPerArm {
+			inSmallStrata += units
 		}
 	}
+	if w.omitsUnits() && 5*inSmallStrata <= all {
+		return minUnitsPerArm
+	}
 	return 2
+}
+
+// omitsUnits reports whether the metric omits the units without data.
+func (w *stratifiedSums) omitsUnits() bool {
+	return (w.metric.Per != "" || w.metric.Kind.Traits().Quantile) && !w.method.weighsByExposure
+}
+
+// countOmitted counts the units with data, of a treatment and the control, in the strata that both have but that have too little data.
+func (w *stratifiedSums) countOmitted(arm int) (units int64) {
+	shared := w.sharedStrata(arm)
+	for s := range w.byStratum {
+		if w.omitsUnits() && !slices.Contains(shared, s) && w.arms[arm].unitsByStratum[s] > 0 && w.arms[w.control].unitsByStratum[s] > 0 {
+			units += w.method.units(w.sums(s, arm)) + w.method.units(w.sums(s, w.control))
+		}
+	}
+	return units
 }
 
 func (w *stratifiedSums) sums(stratum, arm int) sums { return w.byStratum[stratum][w.arms[arm].No] }
@@ -236,7 +255,7 @@ func (w *stratifiedSums) compareWithControl(arm int) testSpec {
 		}
 		c := &content.Comparison{
 			Test: content.TestStratifiedZ, Difference: t.Difference, Lift: t.Lift, Statistic: t.T, P: t.P,
-			Stratified: &content.Stratified{Periods: len(strata), Control: t.Control.Value},
+			Stratified: &content.Stratified{Periods: len(strata), Control: t.Control.Value, Omitted: w.countOmitted(arm)},
 		}
 		if adjust != nil {
 			c.Adjusted, err = w.adjustStrata(adjust, arm, t.SE, alpha)

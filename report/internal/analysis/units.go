@@ -123,7 +123,19 @@ func expectedCounts(defined []experiment.Treatment, counts []Count, weights []We
 // srmTest tests counts against the expected counts, and returns the fixed-horizon test and the always-valid p-value. If
 // the weights have changed, the counts vary less than the test assumes, which makes the test conservative.
 func srmTest(defined []experiment.Treatment, counts []Count, weights []Weight, count func(Count) int64) (fixed stats.ChiSquare, alwaysValidP stats.Number, err error) {
-	observed, units := make([]int64, len(defined)), int64(0)
+	observed, units := countByTreatment(defined, counts, count)
+	if fixed, err = stats.ChiSquareGOF(observed, expectedCounts(defined, counts, weights, count)); err != nil {
+		return fixed, alwaysValidP, err
+	}
+	if fixed.Statistic.Defined {
+		return fixed, figure.Of(stats.Watched(fixed.Statistic.Value, fixed.DF, units)), nil
+	}
+	return fixed, fixed.P, nil // a treatment of weight zero has units, or there is nothing to test
+}
+
+// countByTreatment returns the units of each treatment, and their sum.
+func countByTreatment(defined []experiment.Treatment, counts []Count, count func(Count) int64) (observed []int64, units int64) {
+	observed = make([]int64, len(defined))
 	for i, t := range defined {
 		for _, c := range counts {
 			if c.Treatment == t.No {
@@ -132,13 +144,7 @@ func srmTest(defined []experiment.Treatment, counts []Count, weights []Weight, c
 		}
 		units += observed[i]
 	}
-	if fixed, err = stats.ChiSquareGOF(observed, expectedCounts(defined, counts, weights, count)); err != nil {
-		return fixed, alwaysValidP, err
-	}
-	if fixed.Statistic.Defined {
-		return fixed, figure.Of(stats.Watched(fixed.Statistic.Value, fixed.DF, units)), nil
-	}
-	return fixed, fixed.P, nil // a treatment of weight zero has units, or there is nothing to test
+	return observed, units
 }
 
 // Arm is a treatment with the number of its exposed units.

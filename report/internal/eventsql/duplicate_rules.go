@@ -13,15 +13,26 @@ import (
 // isRow reports whether the event comes from a file or a table.
 func (e *sampledEvent) isRow() bool { return e.IsFileRow || e.IsVersion }
 
+// isTrackedTwice reports whether the event comes from xpd.track, and the event other from the HTTP API.
+func (e *sampledEvent) isTrackedTwice(other *sampledEvent) bool {
+	return e.IsFromSQL && !e.isRow() && !other.IsFromSQL && !other.isRow()
+}
+
 func (e *sampledEvent) distanceTo(other *sampledEvent) time.Duration {
 	return e.OccurredAt.Sub(other.OccurredAt).Abs()
 }
 
-// mayRepeat reports whether a row may be the event other, which has the same user and type. The events do not belong to one order.
+// mayBeReloaded reports whether two rows of different loads may be one row whose local time was read in two time zones.
+func (e *sampledEvent) mayBeReloaded(other *sampledEvent) bool {
+	isOtherLoad := e.ReceivedAt.Sub(other.ReceivedAt).Abs() > SentTogetherWithin
+	return e.IsFileRow && other.IsFileRow && isOtherLoad && rowid.MayDifferByZone(e.OccurredAt, other.OccurredAt)
+}
+
+// mayRepeat reports whether a row, or an event from xpd.track, may be the event other, which has the same user and type. The events do not belong to one order.
 func (e *sampledEvent) mayRepeat(other *sampledEvent) bool {
 	isSameSecond := e.OccurredAt.Unix() == other.OccurredAt.Unix()
 	switch {
-	case e == other, e.ItemsTotal != other.ItemsTotal, e.Currency != other.Currency:
+	case e == other, !e.isRow() && !e.isTrackedTwice(other), e.ItemsTotal != other.ItemsTotal, e.Currency != other.Currency:
 		return false
 	case e.Item != "" && other.Item != "" && e.Item != other.Item, e.Value != nil && other.Value != nil && *e.Value != *other.Value:
 		return false
@@ -32,7 +43,7 @@ func (e *sampledEvent) mayRepeat(other *sampledEvent) bool {
 	case other.HasSkippedRow && e.Type != experiment.EventPurchase && !isSameSecond: // The file has another row for that event.
 		return false
 	case e.IsFileRow && other.IsFileRow: // One file can have equal events of one ID.
-		return e.UnitKey != other.UnitKey && isSameSecond
+		return e.UnitKey != other.UnitKey && isSameSecond || e.mayBeReloaded(other)
 	}
 	return e.distanceTo(other) <= experiment.ClockSkew
 }
@@ -100,17 +111,20 @@ func (o sampledOrder) overrulesTable() bool {
 }
 
 // repeatsRefund reports whether a file's refund may be another refund of the order. That refund comes from the API and has no row of its own,
-// or has the same amount, and a time on the day that the row gives.
+// or has the same amount, and a time on the day that the row gives or in another time zone. An equal refund from
+// xpd.track and from the HTTP API counts too.
 func (o sampledOrder) repeatsRefund() bool {
 	refunds := slices.DeleteFunc(slices.Clone(o), func(e *sampledEvent) bool { return e.ItemsTotal >= 0 })
 	return refunds.has(func(row *sampledEvent) bool {
-		return row.IsFileRow && refunds.has(func(other *sampledEvent) bool {
+		return refunds.has(func(other *sampledEvent) bool {
 			isEqual := other != row && other.ItemsTotal == row.ItemsTotal
-			if !other.IsFileRow {
+			if !row.IsFileRow {
+				return isEqual && row.isTrackedTwice(other) && row.distanceTo(other) < 24*time.Hour
+			} else if !other.IsFileRow {
 				return !other.HasSkippedRow || isEqual && row.distanceTo(other) < time.Second
 			}
 			isOnThatDay := rowid.MayBeDate(row.OccurredAt) && !rowid.MayBeDate(other.OccurredAt) && other.OccurredAt.After(row.OccurredAt) && row.distanceTo(other) < 24*time.Hour
-			return isEqual && (isOnThatDay || row.UnitKey != other.UnitKey && row.distanceTo(other) < time.Second)
+			return isEqual && (isOnThatDay || row.mayBeReloaded(other) || row.UnitKey != other.UnitKey && row.distanceTo(other) < time.Second)
 		})
 	})
 }
@@ -143,7 +157,9 @@ func (c *duplicateCounts) addUser(events []*sampledEvent) {
 		count(&c.Undiscounted, o.lacksDiscounts() && !o.overrulesTable())
 		count(&c.Overruled, o.overrulesTable())
 		count(&c.Refunded, o.repeatsRefund() || o.hasNetTotal())
-		hasBothSources[id] = o.has((*sampledEvent).isRow) && o.has(func(e *sampledEvent) bool { return !e.isRow() && e.ItemsTotal >= 0 })
+		hasBothSources[id] = o.has(func(sent *sampledEvent) bool {
+			return !sent.isRow() && sent.ItemsTotal >= 0 && o.has(func(e *sampledEvent) bool { return e.isRow() || e.isTrackedTwice(sent) })
+		})
 	}
 	c.addPairs(events, hasBothSources)
 }
@@ -152,7 +168,7 @@ func (c *duplicateCounts) addUser(events []*sampledEvent) {
 func (c *duplicateCounts) addPairs(events []*sampledEvent, hasBothSources map[string]bool) {
 	isPaired := map[*sampledEvent]bool{}
 	for _, row := range events {
-		if !row.isRow() {
+		if !row.isRow() && !row.IsFromSQL {
 			continue
 		}
 		c.rows++

@@ -13,24 +13,28 @@ import (
 )
 
 // An import skips the rows that repeat stored events. It cannot see an event that arrives later, a later merge of IDs, or a timestamp that differs
-// by seconds. A trigger cannot see a purchase event that lacks the order ID. The check in this file finds the resulting pairs, whatever their order of arrival.
+// by seconds. A trigger cannot see a purchase event that lacks the order ID, and xpd.track cannot see
+// an event from the HTTP API. The check in this file finds the resulting pairs, whatever their order of arrival.
 
 const (
 	// isStoredFileRowSQL is isFileRowSQL for a row of the event table.
 	isStoredFileRowSQL = `(created_at IS NULL AND NOT ` + ordertable.NotFromFileSQL + ` AND NOT ` + ordertable.FromTableSQL + `)`
 
-	// hasRowsSQL looks for the rows of files and tables, among the events of the types $1 in a sample of about 500 pages, which is cheaper than a sample of units.
+	// hasRowsSQL looks for the rows of files and tables and for the events of xpd.track, among the events of the types $1 in a sample of about 500 pages, which is cheaper than a sample of units.
 	hasRowsSQL = `
 SELECT EXISTS (
 	SELECT FROM event TABLESAMPLE SYSTEM (least(100, 100.0 * 500 * 8192 / greatest(1, ` + eventBytesSQL + `))) REPEATABLE (1)
-	WHERE type = ANY ($1) AND (` + isStoredFileRowSQL + ` OR ` + ordertable.FromTableSQL + `)) AS found`
+	WHERE type = ANY ($1) AND (is_from_sql OR ` + isStoredFileRowSQL + ` OR ` + ordertable.FromTableSQL + `)) AS found`
+
+	// exposureSampleSQL selects the keys of up to 1,000 units that were exposed in the run $1.
+	exposureSampleSQL = `(SELECT unit_key FROM (SELECT unit_key, run_id FROM exposure ORDER BY unit_key, run_id LIMIT 100000) low WHERE run_id = $1 LIMIT 1000)`
 
 	// sampledEventsSQL selects the latest events of the types $2 between the times $3 and $4, for a sample of the units of the run $1. The
 	// events have arrived by the time $5, and $6 is the clock skew.
 	sampledEventsSQL = `
 WITH unit_sample AS MATERIALIZED (
 	SELECT DISTINCT coalesce(m.person, x.unit_key) AS person
-	FROM (SELECT unit_key FROM (SELECT unit_key, run_id FROM exposure ORDER BY unit_key, run_id LIMIT 100000) low WHERE run_id = $1 LIMIT 1000) x
+	FROM ` + exposureSampleSQL + ` x
 	LEFT JOIN LATERAL (SELECT person FROM alias WHERE unit_key = x.unit_key OFFSET 0) m ON true
 ), sample AS MATERIALIZED (
 	SELECT person, ids, e.* FROM unit_sample
@@ -45,6 +49,7 @@ WITH unit_sample AS MATERIALIZED (
 SELECT (SELECT count(*) FROM unit_sample) AS units, person, unit_key, type, occurred_at, value, coalesce(items_total, 0) AS items_total,
 	coalesce(discounts, 0) AS discounts, coalesce(currency::text, '') AS currency, coalesce(order_id, '') AS order_id,
 	coalesce(properties ->> 'item', '') AS item, received_at, created_at, valid_from, ` + isStoredFileRowSQL + ` AS is_file_row, ` + ordertable.FromTableSQL + ` AS is_version,
+	is_from_sql IS TRUE AS is_from_sql,
 	id::text IN (SELECT properties ->> '` + rowid.RepeatsProperty + `' FROM sample WHERE properties ->> '` + rowid.RepeatsProperty + `' IS NOT NULL) AS has_skipped_row,
 	(items_total > 0) IS TRUE AND order_id IS NOT NULL AND ` + ordertable.NotFromFileSQL + ` AND EXISTS (
 		SELECT FROM event e
@@ -59,15 +64,15 @@ ORDER BY occurred_at, id`
 )
 
 type sampledEvent struct {
-	Units                         int64
-	Person, UnitKey               [16]byte
-	Type, Currency, OrderID, Item string
-	OccurredAt, ReceivedAt        time.Time
-	CreatedAt, ValidFrom          *time.Time
-	Value                         *float64
-	ItemsTotal, Discounts         int64
-	IsFileRow, IsVersion          bool
-	HasSkippedRow, HasOtherBuyer  bool
+	Units                           int64
+	Person, UnitKey                 [16]byte
+	Type, Currency, OrderID, Item   string
+	OccurredAt, ReceivedAt          time.Time
+	CreatedAt, ValidFrom            *time.Time
+	Value                           *float64
+	ItemsTotal, Discounts           int64
+	IsFileRow, IsVersion, IsFromSQL bool
+	HasSkippedRow, HasOtherBuyer    bool
 }
 
 // FindSuspectedDuplicates returns the event types of e's metrics whose imported events since a time seem to repeat other events.

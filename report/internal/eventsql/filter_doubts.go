@@ -53,19 +53,27 @@ func (s Scope) countExposed(ctx context.Context) (int64, error) {
 type eventCondition struct {
 	*eventfilter.Filter
 
-	event string
+	event       string
+	anyCurrency bool // the rule has no condition on the currency
+}
+
+// mixesCurrencies reports whether the condition compares an amount of money with a number other than 0, whatever the currency.
+func (c eventCondition) mixesCurrencies() bool {
+	return c.anyCurrency && c.Number != 0 && (c.Property == "items_total" || c.Property == "discounts")
 }
 
 func listConditions(m experiment.Metric) (conditions []eventCondition) {
 	if m.Where != nil {
 		for _, name := range slices.Sorted(maps.Keys(*m.Where)) {
 			texts := []string{property.Format((*m.Where)[name].Any())}
-			conditions = append(conditions, eventCondition{&eventfilter.Filter{Operator: eventfilter.OneOf, Property: name, Texts: texts}, m.Event})
+			conditions = append(conditions, eventCondition{&eventfilter.Filter{Operator: eventfilter.OneOf, Property: name, Texts: texts}, m.Event, false})
 		}
 	}
 	for _, f := range m.Filters() {
-		for _, c := range parseRule(f.Rule).Conditions() {
-			conditions = append(conditions, eventCondition{c, f.Event})
+		parts := parseRule(f.Rule).Conditions()
+		anyCurrency := !slices.ContainsFunc(parts, func(c *eventfilter.Filter) bool { return c.Property == "currency" })
+		for _, c := range parts {
+			conditions = append(conditions, eventCondition{c, f.Event, anyCurrency})
 		}
 	}
 	return conditions
@@ -83,12 +91,12 @@ func (s Scope) checkCondition(ctx context.Context, m experiment.Metric, c eventC
 		problem, isMissed = content.SimilarValue, `NOT `+matches+` AND `+inSQL(q, foldSQL, listSpellings(c.Texts), "text")
 	}
 	type counts struct {
-		Texts, Known int64
-		Example      *string
+		Texts, Known, Currencies int64
+		Example                  *string
 	}
 	rows, err := collectOnce[counts](ctx, s, q, "compare the filter with the events' properties", `
-SELECT count(*) AS texts, count(text) AS known, min(CASE WHEN text <> '' AND `+isMissed+` THEN text END) AS example
-FROM (SELECT DISTINCT `+check.events.propertyOrFieldSQL(q, c.Property)+` COLLATE "C" AS text`+check.fromSQL(q)+`) listed`)
+SELECT count(*) AS texts, count(text) AS known, count(DISTINCT currency) AS currencies, min(CASE WHEN text <> '' AND `+isMissed+` THEN text END) AS example
+FROM (SELECT DISTINCT `+check.events.propertyOrFieldSQL(q, c.Property)+` COLLATE "C" AS text, currency`+check.fromSQL(q)+`) listed`)
 	doubt := content.DoubtfulCondition{Metric: m.Key, Event: c.event, Property: c.Property}
 	switch {
 	case err != nil:
@@ -96,6 +104,8 @@ FROM (SELECT DISTINCT `+check.events.propertyOrFieldSQL(q, c.Property)+` COLLATE
 		doubt.Problem = content.UnknownProperty
 	case rows[0].Example != nil:
 		doubt.Problem, doubt.Example = problem, *rows[0].Example
+	case rows[0].Currencies > 1 && c.mixesCurrencies():
+		doubt.Problem = content.SeveralCurrencies
 	}
 	return doubt, err
 }

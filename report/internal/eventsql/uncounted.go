@@ -16,6 +16,11 @@ type Uncounted struct {
 	OtherUnitTypes     []content.OtherUnitType     `json:"other_unit_types,omitempty"`
 
 	SuspectedDuplicates []content.SuspectedDuplicates `json:"suspected_duplicates,omitempty"`
+	LookalikeIDs        *content.LookalikeIDs         `json:"lookalike_ids,omitempty"`
+	StrayRefunds        int64                         `json:"stray_refunds,omitempty"`
+	OrderProblems       []string                      `json:"order_problems,omitempty"`
+	EarlyEvents         []string                      `json:"early_events,omitempty"`
+	RetriedFunnels      []string                      `json:"retried_funnels,omitempty"`
 }
 
 // FindUncounted examines the events for the metrics of e.
@@ -32,6 +37,21 @@ func (s Scope) FindUncounted(ctx context.Context, e experiment.Experiment, first
 	if u.SuspectedDuplicates, err = s.FindSuspectedDuplicates(ctx, e, firstExposure); err != nil {
 		return u, err
 	}
+	if u.StrayRefunds, err = s.CountStrayRefunds(ctx, e, firstExposure); err != nil {
+		return u, err
+	}
+	if u.EarlyEvents, err = s.FindEarlyEvents(ctx, e); err != nil {
+		return u, err
+	}
+	if u.OrderProblems, err = s.FindOrderProblems(ctx, e); err != nil {
+		return u, err
+	}
+	if u.RetriedFunnels, err = s.FindRetriedFunnels(ctx, e); err != nil {
+		return u, err
+	}
+	if u.LookalikeIDs, err = s.FindLookalikeIDs(ctx, e, firstExposure); err != nil {
+		return u, err
+	}
 	u.OtherUnitTypes, err = s.FindOtherUnitTypes(ctx, e, firstExposure)
 	return u, err
 }
@@ -39,5 +59,6 @@ func (s Scope) FindUncounted(ctx context.Context, e experiment.Experiment, first
 // CopyTo sets the fields of the same names in a report.
 func (u Uncounted) CopyTo(r *content.Report) {
 	r.LateHistory, r.IgnoredCorrections, r.DoubtfulConditions, r.OtherUnitTypes = u.LateHistory, u.IgnoredCorrections, u.DoubtfulConditions, u.OtherUnitTypes
-	r.SuspectedDuplicates = u.SuspectedDuplicates
+	r.SuspectedDuplicates, r.StrayRefunds, r.OrderProblems, r.RetriedFunnels = u.SuspectedDuplicates, u.StrayRefunds, u.OrderProblems, u.RetriedFunnels
+	r.LookalikeIDs, r.EarlyEvents = u.LookalikeIDs, u.EarlyEvents
 }

@@ -60,6 +60,9 @@ func Compute(ctx context.Context, v eventsql.View, e experiment.Experiment, star
 	if r.Checks, err = s.Check(ctx, e, analysis.CountExposed(r.Counts)); err != nil {
 		return nil, err
 	}
+	if r.EarlierMismatch, err = analysis.FindEarlierMismatch(ctx, s, e, weights, first, s.Horizon); err != nil {
+		return nil, err
+	}
 	if r.Uncounted, err = s.FindUncounted(ctx, e, first); err != nil {
 		return nil, err
 	}

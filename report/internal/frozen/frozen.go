@@ -27,6 +27,8 @@ type Result struct {
 	Since  time.Time       `json:"since,omitzero"` // the time of the earliest events that the run needs; zero if release 0.2 froze the run
 	Checks *content.Checks `json:"checks,omitempty"`
 
+	EarlierMismatch analysis.EarlierMismatch `json:"earlier_mismatch,omitzero"`
+
 	CountedSince time.Time `json:"counted_since,omitzero"` // Earlier events serve only the automatic adjustment.
 
 	Missing  *content.MissingEvents `json:"missing,omitempty"`  // the events that had already been removed when the run was frozen
@@ -127,7 +129,9 @@ func (r *Result) Fill(
 		return nil, err
 	}
 	design := analysis.NewDesign(e, weights)
-	return design, design.Fill(ctx, r.Source(), known, settings, out)
+	err = design.Fill(ctx, r.Source(), known, settings, out)
+	r.EarlierMismatch.ApplyTo(&out.SRM)
+	return design, err
 }
 
 // readAnalyses returns the run's interim analyses. LegacyAnalysis is included if it was significant, or if there is no other analysis.

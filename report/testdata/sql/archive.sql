@@ -214,9 +214,9 @@ FROM (
 GROUP BY period, treatment, currency, is_capped;
 
 -- $4 = device, $5 = device, $6 = visit, $9 = -336h0m0s, $10 = -1m0s
-SELECT count(*) AS texts, count(text) AS known, min(CASE WHEN text <> '' AND NOT (text = ANY ($2::text[])) AND translate(trim(text), 'ABCDEFGHIJKLMNOPQRSTUVWXYZ', 'abcdefghijklmnopqrstuvwxyz') = ANY ($3::text[]) THEN text END) AS example
+SELECT count(*) AS texts, count(text) AS known, count(DISTINCT currency) AS currencies, min(CASE WHEN text <> '' AND NOT (text = ANY ($2::text[])) AND translate(trim(text), 'ABCDEFGHIJKLMNOPQRSTUVWXYZ', 'abcdefghijklmnopqrstuvwxyz') = ANY ($3::text[]) THEN text END) AS example
 FROM (SELECT DISTINCT (CASE WHEN e.properties ->> $4::text IS NOT NULL THEN (CASE jsonb_typeof(e.properties -> $5::text) WHEN 'number' THEN trim_scale((e.properties -> $5::text)::numeric)::text
-        ELSE e.properties ->> $5::text END) COLLATE "C" END) COLLATE "C" AS text FROM (
+        ELSE e.properties ->> $5::text END) COLLATE "C" END) COLLATE "C" AS text, currency FROM (
     SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, e.occurred_at > $8::timestamptz AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.properties, e.value, e.items_total, e.discounts, e.currency
     FROM event e JOIN (
       SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
@@ -261,8 +261,8 @@ SELECT month, count(*), mod(sum(hash), 1152921504606846976)::bigint
 FROM (SELECT to_char(e.occurred_at AT TIME ZONE 'UTC', 'YYYY-MM') AS month, ('x' || left(encode(sha256(convert_to(array_to_string(ARRAY[e.id::text, e.type,
                 to_char(e.occurred_at AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"'), to_char(e.received_at AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"'),
                 coalesce(e.value::text, ''), coalesce(e.items_total::text, ''), coalesce(e.discounts::text, ''), coalesce(e.currency::text, ''),
-                coalesce(e.order_id, ''), coalesce(CASE WHEN num_nonnulls(e.sender, e.created_at, e.valid_from, e.valid_until) = 0 THEN e.properties ELSE coalesce(e.properties, '{}') ||
-                  jsonb_strip_nulls(jsonb_build_object('(sender)', e.sender, '(created_at)', to_char(e.created_at AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"'), '(valid_from)', to_char(e.valid_from AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"'), '(valid_until)', to_char(e.valid_until AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"'))) END::text, ''), e.unit_key::text], E'\t'), 'UTF8')), 'hex'), 15))::bit(60)::bigint AS hash FROM event e WHERE e.ctid >= $1::text::tid AND e.ctid < $2::text::tid AND e.occurred_at < $3) event
+                coalesce(e.order_id, ''), coalesce(CASE WHEN num_nonnulls(e.sender, e.created_at, e.valid_from, e.valid_until, e.id_origin) = 0 THEN e.properties ELSE coalesce(e.properties, '{}') ||
+                  jsonb_strip_nulls(jsonb_build_object('(sender)', e.sender, '(created_at)', to_char(e.created_at AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"'), '(valid_from)', to_char(e.valid_from AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"'), '(valid_until)', to_char(e.valid_until AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"'), '(id_origin)', e.id_origin)) END::text, ''), e.unit_key::text], E'\t'), 'UTF8')), 'hex'), 15))::bit(60)::bigint AS hash FROM event e WHERE e.ctid >= $1::text::tid AND e.ctid < $2::text::tid AND e.occurred_at < $3) event
 GROUP BY month
 ORDER BY month;
 
@@ -284,8 +284,8 @@ GROUP BY x.run_id;
 SELECT ARRAY[e.id::text, coalesce(u.type, ''), coalesce(u.id, ''), e.type,
   to_char(e.occurred_at AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"'), to_char(e.received_at AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"'),
   coalesce(e.value::text, ''), coalesce(e.items_total::text, ''), coalesce(e.discounts::text, ''), coalesce(e.currency::text, ''),
-  coalesce(e.order_id, ''), coalesce(CASE WHEN num_nonnulls(e.sender, e.created_at, e.valid_from, e.valid_until) = 0 THEN e.properties ELSE coalesce(e.properties, '{}') ||
-    jsonb_strip_nulls(jsonb_build_object('(sender)', e.sender, '(created_at)', to_char(e.created_at AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"'), '(valid_from)', to_char(e.valid_from AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"'), '(valid_until)', to_char(e.valid_until AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"'))) END::text, ''), e.unit_key::text]
+  coalesce(e.order_id, ''), coalesce(CASE WHEN num_nonnulls(e.sender, e.created_at, e.valid_from, e.valid_until, e.id_origin) = 0 THEN e.properties ELSE coalesce(e.properties, '{}') ||
+    jsonb_strip_nulls(jsonb_build_object('(sender)', e.sender, '(created_at)', to_char(e.created_at AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"'), '(valid_from)', to_char(e.valid_from AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"'), '(valid_until)', to_char(e.valid_until AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"'), '(id_origin)', e.id_origin)) END::text, ''), e.unit_key::text]
 FROM event e
 LEFT JOIN unit u ON u.key = e.unit_key
 WHERE e.ctid >= $1::text::tid AND e.ctid < $2::text::tid AND to_char(e.occurred_at AT TIME ZONE 'UTC', 'YYYY-MM') = ANY ($3::text[]);
@@ -315,8 +315,8 @@ WITH removed AS (
   RETURNING to_char(e.occurred_at AT TIME ZONE 'UTC', 'YYYY-MM') AS month, ('x' || left(encode(sha256(convert_to(array_to_string(ARRAY[e.id::text, e.type,
                 to_char(e.occurred_at AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"'), to_char(e.received_at AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"'),
                 coalesce(e.value::text, ''), coalesce(e.items_total::text, ''), coalesce(e.discounts::text, ''), coalesce(e.currency::text, ''),
-                coalesce(e.order_id, ''), coalesce(CASE WHEN num_nonnulls(e.sender, e.created_at, e.valid_from, e.valid_until) = 0 THEN e.properties ELSE coalesce(e.properties, '{}') ||
-                  jsonb_strip_nulls(jsonb_build_object('(sender)', e.sender, '(created_at)', to_char(e.created_at AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"'), '(valid_from)', to_char(e.valid_from AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"'), '(valid_until)', to_char(e.valid_until AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"'))) END::text, ''), e.unit_key::text], E'\t'), 'UTF8')), 'hex'), 15))::bit(60)::bigint AS hash, e.*
+                coalesce(e.order_id, ''), coalesce(CASE WHEN num_nonnulls(e.sender, e.created_at, e.valid_from, e.valid_until, e.id_origin) = 0 THEN e.properties ELSE coalesce(e.properties, '{}') ||
+                  jsonb_strip_nulls(jsonb_build_object('(sender)', e.sender, '(created_at)', to_char(e.created_at AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"'), '(valid_from)', to_char(e.valid_from AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"'), '(valid_until)', to_char(e.valid_until AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"'), '(id_origin)', e.id_origin)) END::text, ''), e.unit_key::text], E'\t'), 'UTF8')), 'hex'), 15))::bit(60)::bigint AS hash, e.*
 ),
   listed AS (
   INSERT INTO removed_event (month, ids, hashes, void_types, senders, sent_at)
@@ -335,7 +335,7 @@ WITH removed AS (
   SELECT coalesce(md5(convert_to(u.type || ' ' || e.order_id, 'UTF8')), e.order_id)::uuid, e.month, u.key IS NULL
   FROM removed e LEFT JOIN unit u ON u.key = e.unit_key
   WHERE e.type = 'purchase' AND e.items_total >= 0 AND e.order_id IS NOT NULL
-    AND (u.key IS NOT NULL OR get_byte(uuid_send(e.id), 6) / 16 = 5 AND e.order_id ~ '^[0-9a-f]{32}$')
+    AND (u.key IS NOT NULL OR (get_byte(uuid_send(e.id), 6) / 16 = 5 AND e.id_origin IS NULL) AND e.order_id ~ '^[0-9a-f]{32}$')
   ON CONFLICT DO NOTHING
 ), split AS (
   INSERT INTO split_order (event_id, occurred_at, month)
@@ -382,8 +382,8 @@ WITH parsed AS (
   FROM jsonb_array_elements($1::jsonb) WITH ORDINALITY sent (r, no)
   ORDER BY id, no
 ), archived AS (
-  SELECT *, (properties ->> '(sender)')::int2 AS sender, (properties ->> '(created_at)')::timestamptz AS created_at, (properties ->> '(valid_from)')::timestamptz AS valid_from, (properties ->> '(valid_until)')::timestamptz AS valid_until,
-    nullif(properties - ARRAY['(sender)', '(created_at)', '(valid_from)', '(valid_until)'], '{}') AS own_properties, to_char(e.occurred_at AT TIME ZONE 'UTC', 'YYYY-MM') AS month,
+  SELECT *, (properties ->> '(sender)')::int2 AS sender, (properties ->> '(created_at)')::timestamptz AS created_at, (properties ->> '(valid_from)')::timestamptz AS valid_from, (properties ->> '(valid_until)')::timestamptz AS valid_until, (properties ->> '(id_origin)')::int2 AS id_origin,
+    nullif(properties - ARRAY['(sender)', '(created_at)', '(valid_from)', '(valid_until)', '(id_origin)'], '{}') AS own_properties, to_char(e.occurred_at AT TIME ZONE 'UTC', 'YYYY-MM') AS month,
     EXISTS (SELECT FROM event WHERE id = e.id OFFSET 0) AS is_stored,
     received_at <= (SELECT latest FROM erasure_state) AND received_at <= erased_at(unit_key) AS is_erased
   FROM parsed e
@@ -392,8 +392,8 @@ WITH parsed AS (
   ORDER BY 1
   ON CONFLICT DO NOTHING
 ), inserted AS (
-  INSERT INTO event_intake (id, unit_key, type, occurred_at, received_at, value, items_total, discounts, currency, order_id, properties, sender, created_at, valid_from, valid_until)
-  SELECT id, unit_key, type, occurred_at, received_at, value, items_total, discounts, currency, order_id, own_properties, sender, created_at, valid_from, valid_until
+  INSERT INTO event_intake (id, unit_key, type, occurred_at, received_at, value, items_total, discounts, currency, order_id, properties, sender, created_at, valid_from, valid_until, id_origin)
+  SELECT id, unit_key, type, occurred_at, received_at, value, items_total, discounts, currency, order_id, own_properties, sender, created_at, valid_from, valid_until, id_origin
   FROM archived WHERE NOT is_stored AND NOT is_erased
   ORDER BY id
   ON CONFLICT DO NOTHING
@@ -425,7 +425,7 @@ WHERE m.month = back.month;
 UPDATE event SET unit_key = own.unit_key
 FROM unnest($1::text[]) anonymous (order_id)
 CROSS JOIN LATERAL (
-  SELECT e.unit_key FROM event e WHERE e.order_id = anonymous.order_id AND get_byte(uuid_send(e.id), 6) / 16 = 5 AND e.unit_key <> anonymous.order_id::uuid LIMIT 1
+  SELECT e.unit_key FROM event e WHERE e.order_id = anonymous.order_id AND (get_byte(uuid_send(e.id), 6) / 16 = 5 AND e.id_origin IS NULL) AND e.unit_key <> anonymous.order_id::uuid LIMIT 1
 ) own
 WHERE event.unit_key = anonymous.order_id::uuid;
 
@@ -434,25 +434,25 @@ FROM unnest($1::text[], $2::text[], $3::uuid[], $4::uuid[], $5::text[], $6::uuid
   batch (unit_type, order_id, unit_key, other_key, anonymous_id, anchor, other_anchor, i)
 CROSS JOIN LATERAL (
   SELECT e.order_id, e.id, e.unit_key, e.type, coalesce(e.currency::text, ''), e.items_total, coalesce(e.discounts, 0), e.occurred_at, e.received_at,
-    e.created_at, e.valid_from, e.valid_until, e.properties FROM event e
-  WHERE e.order_id = batch.order_id AND get_byte(uuid_send(e.id), 6) / 16 = 5 AND e.unit_key IN (batch.unit_key, batch.other_key) AND e.items_total >= 0 AND coalesce(e.sender, 1) = 1
+    e.created_at, e.valid_from, (get_byte(uuid_send(e.id), 6) / 16 = 5 AND e.id_origin IS NULL), e.valid_until, e.properties FROM event e
+  WHERE e.order_id = batch.order_id AND (get_byte(uuid_send(e.id), 6) / 16 = 5 AND e.id_origin IS NULL) AND e.unit_key IN (batch.unit_key, batch.other_key) AND e.items_total >= 0 AND coalesce(e.sender, 1) = 1
   UNION ALL (
     SELECT e.order_id, e.id, e.unit_key, e.type, coalesce(e.currency::text, ''), e.items_total, coalesce(e.discounts, 0), e.occurred_at, e.received_at,
-      e.created_at, e.valid_from, e.valid_until, e.properties FROM event e
-    WHERE e.order_id = batch.order_id AND get_byte(uuid_send(e.id), 6) / 16 = 5 AND e.unit_key NOT IN (batch.unit_key, batch.other_key) AND e.items_total >= 0 AND coalesce(e.sender, 1) = 1
+      e.created_at, e.valid_from, (get_byte(uuid_send(e.id), 6) / 16 = 5 AND e.id_origin IS NULL), e.valid_until, e.properties FROM event e
+    WHERE e.order_id = batch.order_id AND (get_byte(uuid_send(e.id), 6) / 16 = 5 AND e.id_origin IS NULL) AND e.unit_key NOT IN (batch.unit_key, batch.other_key) AND e.items_total >= 0 AND coalesce(e.sender, 1) = 1
       AND (SELECT type FROM unit WHERE key = e.unit_key) = batch.unit_type
       LIMIT 500)
   UNION ALL
   SELECT e.order_id, e.id, e.unit_key, e.type, coalesce(e.currency::text, ''), e.items_total, coalesce(e.discounts, 0), e.occurred_at, e.received_at,
-    e.created_at, e.valid_from, e.valid_until, e.properties FROM event e WHERE e.order_id = batch.anonymous_id AND get_byte(uuid_send(e.id), 6) / 16 = 5 AND e.items_total >= 0 AND coalesce(e.sender, 1) = 1
+    e.created_at, e.valid_from, (get_byte(uuid_send(e.id), 6) / 16 = 5 AND e.id_origin IS NULL), e.valid_until, e.properties FROM event e WHERE e.order_id = batch.anonymous_id AND (get_byte(uuid_send(e.id), 6) / 16 = 5 AND e.id_origin IS NULL) AND e.items_total >= 0 AND coalesce(e.sender, 1) = 1
   UNION ALL
   SELECT anonymous.* FROM (
     SELECT order_id, unit_key FROM event WHERE id IN (batch.anchor, batch.other_anchor) AND order_id NOT IN (batch.order_id, batch.anonymous_id) LIMIT 1
   ) anchor
   CROSS JOIN LATERAL (
     SELECT e.order_id, e.id, e.unit_key, e.type, coalesce(e.currency::text, ''), e.items_total, coalesce(e.discounts, 0), e.occurred_at, e.received_at,
-      e.created_at, e.valid_from, e.valid_until, e.properties FROM event e
-    WHERE e.order_id = anchor.order_id AND get_byte(uuid_send(e.id), 6) / 16 = 5 AND e.unit_key = anchor.unit_key AND e.items_total >= 0 AND coalesce(e.sender, 1) = 1
+      e.created_at, e.valid_from, (get_byte(uuid_send(e.id), 6) / 16 = 5 AND e.id_origin IS NULL), e.valid_until, e.properties FROM event e
+    WHERE e.order_id = anchor.order_id AND (get_byte(uuid_send(e.id), 6) / 16 = 5 AND e.id_origin IS NULL) AND e.unit_key = anchor.unit_key AND e.items_total >= 0 AND coalesce(e.sender, 1) = 1
       OFFSET 0
   ) anonymous
 ) found

@@ -4,24 +4,6 @@ SELECT min(greatest(a.exposed_at, a.assigned_at)) AS earliest FROM (
   LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
   WHERE a.run_id = $1) a WHERE a.exposed_at IS NOT NULL AND greatest(a.exposed_at, a.assigned_at) > '-infinity' AND greatest(a.exposed_at, a.assigned_at) < 'infinity';
 
-SELECT width_bucket(came, $2::timestamptz[]) AS period, treatment, version,
-  count(*) FILTER (WHERE NOT is_exposure) AS assigned, count(*) FILTER (WHERE is_exposure) AS exposed
-FROM (
-  SELECT *, CASE WHEN is_exposure THEN exposed_at ELSE assigned_at END AS came
-  FROM (SELECT *, NOT excluded AND ($3::boolean OR NOT conflicting) AS counts FROM (
-      SELECT a.treatment, a.version, a.assigned_at, CASE WHEN a.exposed_at IS NOT NULL THEN greatest(a.exposed_at, a.assigned_at) END AS exposed_at,
-        a.unit_key IN (SELECT unit_key FROM exclusion) AS excluded,
-        a.unit_key IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1) AS conflicting, 0 AS segment
-      FROM (
-        SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
-        FROM assignment a
-        LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
-        WHERE a.run_id = $1) a
-      WHERE true) found) member, (VALUES (false), (true)) kind (is_exposure)
-) unit
-WHERE counts AND (NOT is_exposure OR exposed_at <= coalesce($4::timestamptz, 'infinity'))
-GROUP BY 1, 2, 3;
-
 -- $3 = visit, $4 = -2160h0m0s, $6 = -2160h0m0s, $7 = -24h0m0s, $9 = -336h0m0s
 SELECT treatment AS cell, width_bucket(greatest(exposed, exposed), $2::timestamptz[]) AS period, concat_ws(',', sum(z0), sum(z1), sum(z2), sum(z3), sum(z4), sum(z5), sum(z0 * z0), sum(z0 * z1), sum(z0 * z2), sum(z0 * z3), sum(z0 * z4), sum(z0 * z5), sum(z1 * z1), sum(z1 * z2), sum(z1 * z3), sum(z1 * z4), sum(z1 * z5), sum(z2 * z2), sum(z2 * z3), sum(z2 * z4), sum(z2 * z5), sum(z3 * z3), sum(z3 * z4), sum(z3 * z5), sum(z4 * z4), sum(z4 * z5), sum(z5 * z5)) AS moments
 FROM (SELECT unit_key, treatment, exposed, least(recent, 2000000000)::bigint AS z0, least(events, 1)::bigint AS z1, least(events, 2000000000)::bigint AS z2, floor(sqrt(least(events, 2000000000) * 10000))::bigint AS z3, least(greatest(amount, -2000000000), 2000000000)::bigint AS z4, floor(sqrt(greatest(least(greatest(amount, -2000000000), 2000000000), 0) * 100))::bigint AS z5 FROM (

@@ -26,6 +26,24 @@ WHERE v.experiment_id = $1;
 
 SELECT month, first_at, last_at, removed_at, is_restorable, erased_at FROM incomplete_month ORDER BY month;
 
+SELECT width_bucket(came, $2::timestamptz[]) AS period, treatment, version,
+  count(*) FILTER (WHERE NOT is_exposure) AS assigned, count(*) FILTER (WHERE is_exposure) AS exposed
+FROM (
+  SELECT *, CASE WHEN is_exposure THEN exposed_at ELSE assigned_at END AS came
+  FROM (SELECT *, NOT excluded AND ($3::boolean OR NOT conflicting) AS counts FROM (
+      SELECT a.treatment, a.version, a.assigned_at, CASE WHEN a.exposed_at IS NOT NULL THEN greatest(a.exposed_at, a.assigned_at) END AS exposed_at,
+        a.unit_key IN (SELECT unit_key FROM exclusion) AS excluded,
+        a.unit_key IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1) AS conflicting, 0 AS segment
+      FROM (
+        SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
+        FROM assignment a
+        LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
+        WHERE a.run_id = $1) a
+      WHERE true) found) member, (VALUES (false), (true)) kind (is_exposure)
+) unit
+WHERE counts AND (NOT is_exposure OR exposed_at <= coalesce($4::timestamptz, 'infinity'))
+GROUP BY 1, 2, 3;
+
 SELECT treatment, version, segment,
   count(*) FILTER (WHERE counts) AS assigned,
   count(*) FILTER (WHERE counts AND exposed_at <= coalesce($2::timestamptz, 'infinity')) AS exposed,
@@ -47,7 +65,27 @@ ORDER BY 1, 2, 3;
 
 SELECT EXISTS (
   SELECT FROM event TABLESAMPLE SYSTEM (least(100, 100.0 * 500 * 8192 / greatest(1, (SELECT sum(heap_bytes)::bigint FROM event_partition)))) REPEATABLE (1)
-  WHERE type = ANY ($1) AND ((created_at IS NULL AND NOT (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0') AND NOT (substr(id::text, 15, 1) = '5' AND substr(id::text, 20, 1) = '1')) OR (substr(id::text, 15, 1) = '5' AND substr(id::text, 20, 1) = '1'))) AS found;
+  WHERE type = ANY ($1) AND (is_from_sql OR (created_at IS NULL AND NOT (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0' OR id_origin IS NOT NULL) AND NOT (substr(id::text, 15, 1) = '5' AND substr(id::text, 20, 1) = '1' AND id_origin IS NULL)) OR (substr(id::text, 15, 1) = '5' AND substr(id::text, 20, 1) = '1' AND id_origin IS NULL))) AS found;
+
+-- $3 = 1m0s
+SELECT type FROM (SELECT unit_key FROM (SELECT unit_key, run_id FROM exposure ORDER BY unit_key, run_id LIMIT 100000) low WHERE run_id = $1 LIMIT 1000) unit_sample
+CROSS JOIN LATERAL (SELECT exposed_at FROM exposure WHERE unit_key = unit_sample.unit_key AND run_id = $1 OFFSET 0) x
+CROSS JOIN LATERAL (
+  SELECT type, occurred_at FROM event
+  WHERE unit_key = unit_sample.unit_key AND occurred_at BETWEEN exposed_at - $3::interval AND $4 AND type = ANY ($2)
+  ORDER BY occurred_at LIMIT 100
+) e
+GROUP BY type HAVING count(*) FILTER (WHERE occurred_at < exposed_at) > greatest(20, count(*) / 4)
+ORDER BY type;
+
+SELECT u.type, u.id
+FROM (SELECT unit_key FROM (SELECT unit_key, run_id FROM exposure ORDER BY unit_key, run_id LIMIT 100000) low WHERE run_id = $1 LIMIT 1000) x
+CROSS JOIN LATERAL (SELECT type, id FROM unit WHERE key = x.unit_key OFFSET 0) u;
+
+SELECT count(DISTINCT owner) AS units FROM unnest($5::integer[], $6::uuid[]) spelling (owner, key)
+WHERE EXISTS (SELECT FROM event WHERE unit_key = spelling.key AND type = ANY ($2) AND occurred_at BETWEEN $3 AND $4 OFFSET 0)
+  AND NOT EXISTS (SELECT FROM assignment WHERE unit_key = spelling.key AND run_id = $1 OFFSET 0)
+  AND NOT EXISTS (SELECT FROM alias WHERE unit_key = spelling.key OFFSET 0);
 
 SELECT event, u.type AS unit_type, count(*) AS events, coalesce(
     (SELECT l.unit_type FROM run r JOIN experiment e ON e.id = r.experiment_id JOIN layer l ON l.id = e.layer_id WHERE r.id = $1), '') AS expected

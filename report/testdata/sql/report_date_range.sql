@@ -1,3 +1,21 @@
+SELECT width_bucket(came, $2::timestamptz[]) AS period, treatment, version,
+  count(*) FILTER (WHERE NOT is_exposure) AS assigned, count(*) FILTER (WHERE is_exposure) AS exposed
+FROM (
+  SELECT *, CASE WHEN is_exposure THEN exposed_at ELSE assigned_at END AS came
+  FROM (SELECT *, NOT excluded AND ($5::boolean OR NOT conflicting) AS counts FROM (
+      SELECT a.treatment, a.version, a.assigned_at, CASE WHEN a.exposed_at IS NOT NULL THEN greatest(a.exposed_at, a.assigned_at) END AS exposed_at,
+        a.unit_key IN (SELECT unit_key FROM exclusion) AS excluded,
+        a.unit_key IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1) AS conflicting, 0 AS segment
+      FROM (
+        SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
+        FROM assignment a
+        LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
+        WHERE a.run_id = $1) a
+      WHERE true AND greatest(a.exposed_at, a.assigned_at) >= $3::timestamptz AND greatest(a.exposed_at, a.assigned_at) < $4::timestamptz AND a.exposed_at IS NOT NULL) found) member, (VALUES (false), (true)) kind (is_exposure)
+) unit
+WHERE counts AND (NOT is_exposure OR exposed_at <= coalesce($6::timestamptz, 'infinity'))
+GROUP BY 1, 2, 3;
+
 SELECT treatment, version, segment,
   count(*) FILTER (WHERE counts) AS assigned,
   count(*) FILTER (WHERE counts AND exposed_at <= coalesce($2::timestamptz, 'infinity')) AS exposed,
@@ -142,9 +160,9 @@ FROM (
 GROUP BY period, treatment, currency, is_capped;
 
 -- $4 = device, $5 = device, $6 = visit, $10 = -336h0m0s, $11 = -1m0s
-SELECT count(*) AS texts, count(text) AS known, min(CASE WHEN text <> '' AND NOT (text = ANY ($2::text[])) AND translate(trim(text), 'ABCDEFGHIJKLMNOPQRSTUVWXYZ', 'abcdefghijklmnopqrstuvwxyz') = ANY ($3::text[]) THEN text END) AS example
+SELECT count(*) AS texts, count(text) AS known, count(DISTINCT currency) AS currencies, min(CASE WHEN text <> '' AND NOT (text = ANY ($2::text[])) AND translate(trim(text), 'ABCDEFGHIJKLMNOPQRSTUVWXYZ', 'abcdefghijklmnopqrstuvwxyz') = ANY ($3::text[]) THEN text END) AS example
 FROM (SELECT DISTINCT (CASE WHEN e.properties ->> $4::text IS NOT NULL THEN (CASE jsonb_typeof(e.properties -> $5::text) WHEN 'number' THEN trim_scale((e.properties -> $5::text)::numeric)::text
-        ELSE e.properties ->> $5::text END) COLLATE "C" END) COLLATE "C" AS text FROM (
+        ELSE e.properties ->> $5::text END) COLLATE "C" END) COLLATE "C" AS text, currency FROM (
     SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, e.occurred_at > $9::timestamptz AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.properties, e.value, e.items_total, e.discounts, e.currency
     FROM event e JOIN (
       SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,

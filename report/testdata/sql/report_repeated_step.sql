@@ -203,9 +203,9 @@ FROM (
 GROUP BY period, treatment, currency, is_capped;
 
 -- $4 = value, $5 = value, $6 = rounds, $7 = -336h0m0s, $8 = -1m0s
-SELECT count(*) AS texts, count(text) AS known, min(CASE WHEN text <> '' AND (CASE WHEN text ~ $2::text THEN left(text, 60)::float8 END > $3::float8) IS NULL THEN text END) AS example
+SELECT count(*) AS texts, count(text) AS known, count(DISTINCT currency) AS currencies, min(CASE WHEN text <> '' AND (CASE WHEN text ~ $2::text THEN left(text, 60)::float8 END > $3::float8) IS NULL THEN text END) AS example
 FROM (SELECT DISTINCT coalesce((CASE WHEN e.properties ->> $4::text IS NOT NULL THEN (CASE jsonb_typeof(e.properties -> $5::text) WHEN 'number' THEN trim_scale((e.properties -> $5::text)::numeric)::text
-          ELSE e.properties ->> $5::text END) COLLATE "C" END), regexp_replace(e.value::text, '[.]0$', '')) COLLATE "C" AS text FROM (
+          ELSE e.properties ->> $5::text END) COLLATE "C" END), regexp_replace(e.value::text, '[.]0$', '')) COLLATE "C" AS text, currency FROM (
     SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.properties, e.value, e.items_total, e.discounts, e.currency
     FROM event e JOIN (
       SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,

@@ -1,0 +1,42 @@
+package eventsql
+
+import (
+	"context"
+
+	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/report/content"
+	"github.com/xpd-platform/xpd/report/internal/analysis"
+)
+
+// earlyEventsSQL selects the types in $2 of which over a quarter of the counted events precede the exposure, within the tolerance $3. It reads
+// the first events of a sample of the units of the run $1, up to the time $4.
+const earlyEventsSQL = `
+SELECT type FROM ` + exposureSampleSQL + ` unit_sample
+CROSS JOIN LATERAL (SELECT exposed_at FROM exposure WHERE unit_key = unit_sample.unit_key AND run_id = $1 OFFSET 0) x
+CROSS JOIN LATERAL (
+	SELECT type, occurred_at FROM event
+	WHERE unit_key = unit_sample.unit_key AND occurred_at BETWEEN exposed_at - $3::interval AND $4 AND type = ANY ($2)
+	ORDER BY occurred_at LIMIT 100
+) e
+GROUP BY type HAVING count(*) FILTER (WHERE occurred_at < exposed_at) > greatest(20, count(*) / 4)
+ORDER BY type`
+
+// FindEarlyEvents returns the event types of e's metrics whose counted events often precede the exposure. The tolerance is meant for
+// clock skew, but also admits the event that has led to the exposure, such as the order before a confirmation page.
+func (s Scope) FindEarlyEvents(ctx context.Context, e experiment.Experiment) (types []string, err error) {
+	var measured []string
+	for _, m := range analysis.MetricsOf(e) {
+		if m.Window == nil || m.Window.FromHours == 0 {
+			measured = append(measured, m.Event)
+		}
+	}
+	if s.tolerance != analysis.Tolerance(content.Settings{}) { // The request has chosen which early events count.
+		return nil, nil
+	}
+	q := s.postgresQuery(s.Run, measured, s.tolerance, s.Horizon)
+	rows, err := collect[struct{ Type string }](ctx, q, "look for counted events before the exposure", earlyEventsSQL)
+	for _, r := range rows {
+		types = append(types, r.Type)
+	}
+	return types, err
+}

@@ -1,0 +1,80 @@
+package eventsql
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/ordertable"
+	"github.com/xpd-platform/xpd/report/content"
+	"github.com/xpd-platform/xpd/report/internal/columnar"
+)
+
+// The checks in this file find purchase events that the rules for orders treat in another way than their sender has probably meant.
+
+// sampledRefundPages limits how much of the table event PostgreSQL reads, because no index finds refunds. The report engine reads all purchases.
+const sampledRefundPages = `20000`
+
+// CountStrayRefunds counts the counted orders that have a refund since a time under another user's ID, if that ID has no such order.
+// A refund reaches its order through its unit, and the report's other queries never read the events of a guest's ID.
+func (s Scope) CountStrayRefunds(ctx context.Context, e experiment.Experiment, since time.Time) (int64, error) {
+	if !slices.Contains(listEventTypes(e), experiment.EventPurchase) {
+		return 0, nil
+	}
+	s.breakdown, s.segment = nil, 0
+	q := s.query()
+	refunds := q.choose(`event e TABLESAMPLE SYSTEM (least(100, 100.0 * `+sampledRefundPages+` * 8192 / greatest(1, `+eventBytesSQL+`))) REPEATABLE (1)`,
+		columnar.PurchaseTable+` e`)
+	isKnown := `e.occurred_at >= ` + q.Arg(since.Add(-s.tolerance), "timestamptz") + ` AND NOT (` + isAfterCutoffSQL(q, s, effectiveTimeSQL) + `)`
+	if s.asOf != nil {
+		isKnown += ` AND e.received_at <= ` + q.Arg(*s.asOf, "timestamptz")
+	}
+	orders := exposedEventsSQL(q, s, eventFilter{event: experiment.EventPurchase}, `, e.order_id, e.items_total`)
+	row, err := collectOne[struct{ Orders int64 }](ctx, q, "look for refunds that name another buyer", `
+WITH stray AS MATERIALIZED (
+	SELECT e.order_id, coalesce(m.person, e.unit_key) AS person
+	FROM `+refunds+` LEFT JOIN alias m ON m.unit_key = e.unit_key
+	WHERE e.type = 'purchase' AND e.items_total < 0 AND e.order_id IS NOT NULL AND coalesce(e.sender, 1) = 1 AND `+isKnown+` AND NOT EXISTS (
+		SELECT 1 FROM `+q.eventTableSQL(experiment.EventPurchase)+` own
+		WHERE own.unit_key = e.unit_key AND own.order_id = e.order_id AND own.type = 'purchase' AND own.items_total >= 0)
+)
+SELECT count(DISTINCT total.order_id) AS orders
+FROM (`+orders+`) total JOIN stray ON stray.order_id = total.order_id AND stray.person <> total.unit_key
+WHERE EXISTS (SELECT 1 FROM stray) AND total.items_total > 0 AND NOT total.late AND total.occurred_at >= total.exposed + `+q.Arg(-s.tolerance, "interval"))
+	return row.Orders, err
+}
+
+// FindOrderProblems examines the purchases of a sample of the units. Its results are the values of content.Report.OrderProblems.
+func (s Scope) FindOrderProblems(ctx context.Context, e experiment.Experiment) (problems []string, err error) {
+	if !slices.Contains(listEventTypes(e), experiment.EventPurchase) {
+		return nil, nil
+	}
+	exposed, err := s.countExposed(ctx)
+	if err != nil {
+		return nil, err
+	}
+	s = s.sample(exposed, filterCheckUnits)
+	s.breakdown, s.segment = nil, 0
+	q := s.query()
+	isTogether := func(column string) string {
+		return `max(` + column + `) FILTER (WHERE items_total > 0) <= min(` + column + `) FILTER (WHERE items_total > 0) + ` + q.Arg(RepeatedWithin, "interval")
+	}
+	const isSentRefund = `items_total < 0 AND order_id IS NOT NULL AND ` + ordertable.NotFromFileSQL
+	rows, err := collect[struct{ Problem string }](ctx, q, "look for orders that count in an unexpected way", `
+SELECT DISTINCT problem FROM (
+	SELECT CASE
+		WHEN count(valid_from) = 0 AND count(DISTINCT items_total) FILTER (WHERE items_total > 0) > 1 AND `+isTogether(`occurred_at`)+` AND `+isTogether(`sequence_at`)+`
+			THEN '`+content.LineItems+`'
+		WHEN bool_and(coalesce(discounts, 0) > items_total) FILTER (WHERE items_total > 0) THEN '`+content.ExcessDiscounts+`'
+		WHEN count(*) FILTER (WHERE `+isSentRefund+`) > count(DISTINCT (items_total, occurred_at)) FILTER (WHERE `+isSentRefund+`) THEN '`+content.RepeatedRefunds+`'
+	END AS problem
+	FROM (`+exposedEventsSQL(q, s, eventFilter{event: experiment.EventPurchase}, `, `+orderColumnsSQL)+`) purchase
+	WHERE NOT late AND occurred_at >= exposed + `+q.Arg(-s.tolerance, "interval")+`
+	GROUP BY unit_key, order_id, CASE WHEN order_id IS NULL THEN id END, `+trustSQL()+`
+) examined WHERE problem IS NOT NULL ORDER BY 1`)
+	for _, r := range rows {
+		problems = append(problems, r.Problem)
+	}
+	return problems, err
+}

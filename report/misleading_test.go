@@ -1,0 +1,221 @@
+package report_test
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/testkit"
+	"github.com/xpd-platform/xpd/report/content"
+)
+
+// The tests in this file cover results whose arithmetic is right, but which would mislead without a warning.
+
+func TestReport_failsASplitWhoseImbalancesCancel(t *testing.T) {
+	t.Parallel()
+	runOnBothEngines(t, func(*experiment.Definition) {}, func(s *story) {
+		firstDay := s.now().UTC().Format(time.DateOnly)
+		for _, wave := range []struct{ a, b, buyersOneIn int }{{800, 200, 10}, {200, 800, 3}} {
+			for treatment, n := range map[string]int{"a": wave.a, "b": wave.b} {
+				s.recordPurchases(s.now(), s.exposeNewUnits(treatment, n)[:n/wave.buyersOneIn]...)
+			}
+			s.advanceClock(48 * time.Hour)
+		}
+		s.moveToState(experiment.StateStopped)
+		for range 2 {
+			r := s.readCurrentReport()
+			if !r.SRM.Mismatch || r.SRM.EarlierDay < firstDay || r.Winner != "" {
+				s.t.Errorf("the check is %+v, and the answer is %q", r.SRM, r.Answer)
+			}
+			expectText(s.t, r, "The totals match the weights only because")
+			if !r.MovedOut {
+				s.moveEventsOut()
+			}
+		}
+	})
+}
+
+func TestReport_warnsIfATreatmentMovesBuyersToAnotherCurrency(t *testing.T) {
+	t.Parallel()
+	s := newStory(t, func(d *experiment.Definition) {
+		d.Metrics = append(salesMetrics(),
+			experiment.Metric{Key: "large", Kind: experiment.MetricCount, Event: "purchase", Filter: `items_total > 1001`},
+			experiment.Metric{Key: "large_in_euros", Kind: experiment.MetricCount, Event: "purchase", Filter: `items_total > 1001 && currency == "EUR"`},
+			experiment.Metric{Key: "paid", Kind: experiment.MetricCount, Event: "purchase", Filter: `items_total > 0`})
+	})
+	buy := func(currency string, ids []string) {
+		var events []experiment.Event
+		for i, id := range ids {
+			events = append(events, purchase(id, s.now(), int64(1000+i%5), currency))
+		}
+		s.importEvents(t, events...)
+	}
+	a, b := s.exposeNewUnits("a", 1000), s.exposeNewUnits("b", 1000)
+	buy("EUR", slices.Concat(a[:400], b[:250]))
+	if r := s.readCurrentReport(); len(r.Warnings) > 0 {
+		t.Errorf("one currency has the warnings %q", r.Warnings)
+	}
+	buy("USD", b[250:450])
+	s.advanceClock(time.Hour)
+	s.moveToState(experiment.StateStopped)
+	r := s.readCurrentReport()
+	expectText(t, r, "However, the treatments differ in the currencies that their buyers pay in, and this result covers only EUR",
+		"The filter of large compares items_total with one number in several currencies")
+	if len(r.DoubtfulConditions) != 1 || !slices.Contains(r.Gist().Troubles, "buyers moved between currencies") {
+		t.Errorf("the doubtful conditions are %v, and the summary's problems are %q", r.DoubtfulConditions, r.Gist().Troubles)
+	}
+}
+
+func TestReport_warnsOfACapThatLimitsManyBuyers(t *testing.T) {
+	t.Parallel()
+	s := newStory(t, func(d *experiment.Definition) {
+		d.Metrics = []experiment.Metric{
+			{Key: "low", Kind: experiment.MetricSales, Event: "purchase", CapQuantile: 0.96},
+			{Key: "high", Kind: experiment.MetricSales, Event: "purchase", CapQuantile: 0.995},
+		}
+	})
+	var events []experiment.Event
+	for i, id := range slices.Concat(s.exposeNewUnits("a", 1000)[:50], s.exposeNewUnits("b", 1000)[:50]) {
+		events = append(events, purchase(id, s.now(), int64(1000+100*i), "EUR"))
+	}
+	s.importEvents(t, events...)
+	r := s.readCurrentReport()
+	if expectText(t, r, "The cap of low limits 80 of the 100 units that have a value"); len(r.Warnings) != 1 {
+		t.Errorf("the warnings are %q", r.Warnings)
+	}
+}
+
+func TestReport_warnsOfRefundsThatNameAnotherBuyer(t *testing.T) {
+	t.Parallel()
+	runOnBothEngines(t, func(*experiment.Definition) {}, func(s *story) {
+		s.runStore(s.t)
+		users := s.exposeNewUnits("a", 4)
+		order := func(user string, no int, total int64) experiment.Event {
+			e := purchase(user, s.now(), total, "EUR")
+			e.Order = fmt.Sprint("order-", no)
+			return e
+		}
+		expect := func(want int64) {
+			s.t.Helper()
+			s.advanceClock(time.Hour)
+			if got := s.readCurrentReport().StrayRefunds; got != want {
+				s.t.Errorf("%d orders have stray refunds, want %d", got, want)
+			}
+		}
+		s.importEvents(s.t, order(users[0], 0, 100), order(users[1], 1, 100), order(users[2], 2, 100), order("other shop", 2, 100))
+		s.advanceClock(time.Hour)
+		s.importEvents(s.t, order(users[0], 0, -10), order("other shop", 2, -10), order("guest", 9, -10))
+		expect(0)
+		s.importEvents(s.t, order("guest", 0, -10), order("guest", 0, -20))
+		s.storeRows(order(users[3], 1, -10))
+		expect(2)
+		expectText(s.t, s.readCurrentReport(), "The refunds of 2 orders are not subtracted")
+		s.mergeIdentities(s.t, "guest", users[0])
+		expect(1)
+	})
+}
+
+func TestReport_warnsOfOrderProblems(t *testing.T) {
+	t.Parallel()
+	runOnBothEngines(t, func(*experiment.Definition) {}, func(s *story) {
+		user, at := s.exposeNewUnits("a", 1)[0], s.now()
+		s.importEvents(s.t, newOrder(user, "corrected", at, 100))
+		s.advanceClock(time.Minute)
+		s.importEvents(s.t, newOrder(user, "corrected", at, 60), newOrder(user, "refunded", at, 100), newOrder(user, "refunded", at, -10))
+		if got := s.readCurrentReport().OrderProblems; got != nil {
+			s.t.Errorf("a correction and a refund have the problems %q", got)
+		}
+		s.importEvents(s.t, newOrder(user, "itemized", at, 100), newOrder(user, "itemized", at, 5))
+		voucher := purchase(user, at, 20, "EUR")
+		voucher.Discounts = new(int64(50))
+		s.importEvents(s.t, voucher, newOrder(user, "refunded", at, -10))
+		s.advanceClock(time.Minute)
+		expectText(s.t, s.readCurrentReport(), "If these events are line items", "discounts above their total", "equal refunds with one timestamp")
+	})
+}
+
+func TestFunnel_warnsIfAnEarlierAttemptHidesCompletions(t *testing.T) {
+	t.Parallel()
+	runOnBothEngines(t, withFunnel, func(s *story) {
+		a, b := s.exposeNewUnits("a", 400), s.exposeNewUnits("b", 400)
+		attempt := func(ids []string) {
+			var events []experiment.Event
+			for _, id := range ids {
+				events = append(events, newRoundsEvent(id, s.now(), 1))
+			}
+			s.importEvents(s.t, events...)
+			s.advanceClock(24 * time.Hour)
+		}
+		attempt(slices.Concat(a[:30], b[:30], b[100:]))
+		s.recordPurchases(s.now(), b[300:]...) // These units are only slow.
+		s.enterFunnel(a[:100], b[:100])
+		if s.advanceClock(24 * time.Hour); len(s.readCurrentReport().RetriedFunnels) > 0 {
+			s.t.Error("equal numbers of second attempts get a warning")
+		}
+		s.enterFunnel(a[100:300], b[100:300])
+		s.advanceClock(24 * time.Hour)
+		expectText(s.t, s.readCurrentReport(), "complete the funnel bought only in a later attempt")
+	})
+}
+
+func TestReport_warnsOfEventsUnderAnotherSpellingOfAnID(t *testing.T) {
+	t.Parallel()
+	s := newStory(t, func(*experiment.Definition) {})
+	s.importExposures(t, "a", s.now(), "00123", "456", "ab-CD", "ef", "EF", "gh")
+	s.recordPurchases(s.now(), "EF", "gh", "1230", "stranger")
+	if got := s.readCurrentReport().LookalikeIDs; got != nil {
+		t.Errorf("separate units are taken for other spellings: %+v", got)
+	}
+	s.recordPurchases(s.now(), "123", "000456", "AB-CD", "ab-cd")
+	s.advanceClock(time.Hour)
+	expectText(t, s.readCurrentReport(), "For 3 units in a sample of 6, some events name an ID that differs")
+}
+
+func TestReport_warnsOfTheEventThatLedToTheExposure(t *testing.T) {
+	t.Parallel()
+	s := newStory(t, func(*experiment.Definition) {})
+	s.advanceClock(time.Hour)
+	users := s.exposeNewUnits("a", 100)
+	s.recordPurchases(s.now().Add(time.Second), users...)
+	s.recordPurchases(s.now().Add(-time.Second), users[:25]...)
+	if s.advanceClock(time.Hour); s.readCurrentReport().EarlyEvents != nil {
+		t.Error("a few skewed clocks get a warning")
+	}
+	s.recordPurchases(s.now().Add(-time.Hour-5*time.Second), users...)
+	s.advanceClock(time.Hour)
+	expectText(t, s.readCurrentReport(), `Over a quarter of the counted events of the type "purchase" precede the exposure`)
+	if r := testkit.Must(s.ReportWith(t.Context(), "button", content.Settings{Tolerance: new(time.Duration(0))}))(t); r.EarlyEvents != nil {
+		t.Errorf("without a tolerance, the early events are %q", r.EarlyEvents)
+	}
+}
+
+func TestReport_warnsOfExclusionsInOneTreatment(t *testing.T) {
+	t.Parallel()
+	s := newStory(t, func(d *experiment.Definition) {
+		d.Metrics = append(d.Metrics, experiment.Metric{Key: "rounds", Kind: experiment.MetricMean, Event: "rounds"})
+	})
+	s.advanceClock(time.Hour)
+	a, b := s.exposeNewUnits("a", 300), s.exposeNewUnits("b", 300)
+	play := func(at time.Time, value *float64, ids []string) {
+		var events []experiment.Event
+		for _, id := range ids {
+			events = append(events, newEvent(id, "rounds", at))
+			events[len(events)-1].Value = value
+		}
+		s.importEvents(t, events...)
+	}
+	start := s.now()
+	s.advanceClock(time.Hour)
+	play(start, new(1.0), slices.Concat(a, b))
+	play(start, nil, slices.Concat(a[:20], b[:60]))
+	play(start.Add(-5*time.Minute), nil, slices.Concat(a[:60], b[:20]))
+	if r := s.readCurrentReport(); len(r.Warnings) > 0 {
+		t.Errorf("exclusions in both treatments have the warnings %q", r.Warnings)
+	}
+	play(start, nil, b[60:120])
+	play(start.Add(-5*time.Minute), nil, a[60:120])
+	s.advanceClock(time.Hour)
+	expectText(t, s.readCurrentReport(), "rounds excludes far more events without a value in b", "rounds excludes far more events before the exposure in a")
+}
