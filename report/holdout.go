@@ -81,7 +81,7 @@ func (r *reading) buildHoldout(ctx context.Context, q content.HoldoutQuery, doma
 		e.State, e.Run.StoppedAt, out.StoppedAt = experiment.StateStopped, span.To, &span.To
 	}
 	out.State = e.State
-	edits, err := r.holdoutEdits(ctx, d, span)
+	edits, err := r.listPathEdits(ctx, path, span)
 	if err != nil {
 		return Report{}, err
 	}
@@ -120,9 +120,21 @@ type domainHistory interface {
 	TargetVersions(ctx context.Context, kind experiment.TargetKind, key string) ([]experiment.TargetVersion, error)
 }
 
+// listPathEdits returns holdoutEdits for the first domain in path and for its ancestors, which decide which units reach that domain.
+func (r *Reporter) listPathEdits(ctx context.Context, path []experiment.Domain, span eventsql.Span) (edits []Edit, err error) {
+	for i, d := range path {
+		own, err := r.holdoutEdits(ctx, d, span, i > 0)
+		if err != nil {
+			return nil, err
+		}
+		edits = append(edits, own...)
+	}
+	return edits, nil
+}
+
 // holdoutEdits returns the latest change of the holdout's membership, if it came after the start of span. A change
 // after the end of span also counts, because the report applies the current holdout to the whole span.
-func (r *Reporter) holdoutEdits(ctx context.Context, d experiment.Domain, span eventsql.Span) ([]Edit, error) {
+func (r *Reporter) holdoutEdits(ctx context.Context, d experiment.Domain, span eventsql.Span, isAncestor bool) ([]Edit, error) {
 	if !d.UpdatedAt.After(span.From) {
 		return nil, nil
 	}
@@ -145,6 +157,12 @@ func (r *Reporter) holdoutEdits(ctx context.Context, d experiment.Domain, span e
 		day := v.At.UTC().Format(time.DateOnly)
 		switch {
 		case !v.At.After(span.From):
+		case isAncestor:
+			if i == created || slices.ContainsFunc(v.Changes, changesHoldout) {
+				edit.What = "the enclosing domain " + d.Key + " was changed on " + day
+				edit.Why = "different units may have reached this domain before the change, so start the time range on the following day"
+				return []Edit{edit}, nil
+			}
 		case i == created:
 			edit.What = "the time range begins before the holdout was created on " + day
 			edit.Why = "no units were held out before that day, so start the time range on the following day"

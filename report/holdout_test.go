@@ -95,6 +95,10 @@ func TestHoldout(t *testing.T) {
 	if len(r.Edits) != 2 {
 		t.Errorf("edits after the holdout grew = %+v, want one for the change and one for the previously enrolled units", r.Edits)
 	}
+	r = testkit.Must(f.Holdout(t.Context(), content.HoldoutQuery{Domain: "redesign", Experiment: "button", Afresh: true}))(t)
+	if !strings.Contains(r.Answer, "Unreliable result: the enclosing domain everyone was changed") {
+		t.Errorf("after the parent's holdout grew, the answer for the child is %q", r.Answer)
+	}
 }
 
 // loadSnapshot returns the current definitions, which assign units as the service does but store nothing.
