@@ -91,7 +91,7 @@ func guessColumns(header []string, assignments bool, into url.Values) {
 	}
 }
 
-// rowsFromHeader returns a file's probable header row, followed by a few of the rows below it. An import finds the header
+// rowsFromHeader returns a file's probable header row, followed by a sample of the rows below it. An import finds the header
 // and the separator by searching for the mapped columns, but at this point no column is mapped yet.
 func rowsFromHeader(path string, q url.Values) ([][]string, error) {
 	o := tabular.Options{Separator: q.Get("separator"), Encoding: q.Get("encoding"), Sheet: q.Get("sheet")}
@@ -116,7 +116,7 @@ func rowsFromHeader(path string, q url.Values) ([][]string, error) {
 	}
 	best, bestScore := rows, 0
 	for _, rows := range rowsBySeparator {
-		for line, row := range rows {
+		for line, row := range rows[:min(len(rows), maxTitleRows+1)] {
 			if score := headerScore(nonemptyCells(row), line); score > bestScore {
 				best, bestScore = rows[line:], score
 			}
@@ -177,6 +177,9 @@ func headerScore(row []string, line int) int {
 // maxTitleRows is the number of rows that may precede the header.
 const maxTitleRows = 10
 
+// maxSampleRows is the number of rows from which the mapping is guessed and checked.
+const maxSampleRows = 200
+
 // firstRows returns a file's first rows, and reports whether the file is an Excel workbook. It returns at least one row.
 func firstRows(path string, o tabular.Options) (rows [][]string, workbook bool, err error) {
 	file, err := os.Open(path)
@@ -188,7 +191,7 @@ func firstRows(path string, o tabular.Options) (rows [][]string, workbook bool, 
 	if err != nil {
 		return nil, false, err
 	}
-	for row := (tabular.Row{Fields: t.Header}); err == nil && len(rows) <= maxTitleRows; row, err = t.Next() {
+	for row := (tabular.Row{Fields: t.Header}); err == nil && len(rows) <= maxSampleRows; row, err = t.Next() {
 		rows = append(rows, slices.Clone(row.Fields))
 	}
 	return rows, t.Workbook, t.Close() // the import reports errors in later rows

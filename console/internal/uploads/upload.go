@@ -131,9 +131,10 @@ func (p *uploadPage) previewOrImport(v *web.Visit, f *uploadstore.File) error {
 		return nil
 	}
 	p.ID, p.File, p.Header, p.Sample = f.ID, f.Name, nonemptyCells(rows[0]), newFileSample(rows)
-	isNewFile := v.Posted("upload") == ""
+	isNewFile, columns := v.Posted("upload") == "", sampleColumns(rows)
 	if isNewFile {
 		guessColumns(p.Header, p.Assignments, p.Settings)
+		columns.refineGuesses(p.Assignments, p.Settings)
 		p.Settings.Set("unit-type", "user")
 		p.Settings.Set("time-zone", v.Zone.String())
 	}
@@ -141,6 +142,7 @@ func (p *uploadPage) previewOrImport(v *web.Visit, f *uploadstore.File) error {
 		return err
 	}
 	run := p.newImportFunc(v)
+	p.Warnings = append(p.Warnings, columns.warnOfMapping(p.Settings)...)
 	if p.HasErrors() {
 		if isNewFile {
 			p.reportErrorsAsMissing()
