@@ -27,6 +27,7 @@ import (
 	"github.com/xpd-platform/xpd/internal/erasure"
 	"github.com/xpd-platform/xpd/internal/problem"
 	"github.com/xpd-platform/xpd/internal/route"
+	"github.com/xpd-platform/xpd/internal/sourcehealth"
 	"github.com/xpd-platform/xpd/pipeline"
 	"github.com/xpd-platform/xpd/report"
 	reportapi "github.com/xpd-platform/xpd/report/httpapi"
@@ -49,10 +50,11 @@ type Options struct {
 	Longer   func() time.Duration                       // returns extra time to add to Timeout for a new request; may be nil
 	SinkKeys func(pipeline.Sink) (pipeline.Keys, error) // returns this host's credentials for a sink; nil disables reports from sinks
 
-	// These fields are optional. See Engine, StoreAbove and OlderNodes in report.Options.
+	// These fields are optional. See Engine, StoreAbove, OlderNodes and SourceProblems in report.Options.
 	ReportEngine      report.EngineOptions
 	StoreReportsAbove int64
 	OlderNodes        func() []string
+	SourceProblems    func(context.Context) []sourcehealth.Problem
 
 	// CacheDir is a directory for the definitions, with which a node serves flags if it starts during an outage. It may be empty.
 	CacheDir string
@@ -88,7 +90,7 @@ func New(o Options) (*Service, error) {
 	o.ReportEngine.Logger, o.ReportEngine.Registry = o.Logger, o.Registry
 	reporter, err := report.New(report.Options{
 		DB: o.DB, Experiments: store, Past: store, Domains: store, Writer: o.DB, Now: o.Now, Timeout: o.ReportTimeout,
-		SinkKeys: o.SinkKeys, Engine: o.ReportEngine, StoreAbove: o.StoreReportsAbove, OlderNodes: o.OlderNodes,
+		SinkKeys: o.SinkKeys, Engine: o.ReportEngine, StoreAbove: o.StoreReportsAbove, OlderNodes: o.OlderNodes, SourceProblems: o.SourceProblems,
 	})
 	if err != nil {
 		return nil, err

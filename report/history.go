@@ -19,6 +19,11 @@ import (
 func (r *Reporter) History(ctx context.Context, key string, q content.HistoryQuery) (content.History, error) {
 	out, origin, err := get[content.History](ctx, r, request{Experiment: key, History: &q}, results.Wait{Recompute: q.Settings.Afresh})
 	out.NewerDataAt = origin.NewerDataAt
+	if err != nil {
+		return out, err
+	}
+	warnings, err := r.warnOfSources(ctx, key, q.Settings)
+	out.Warnings = slices.Concat(out.Warnings, warnings)
 	return out, err
 }
 

@@ -30,6 +30,9 @@ func (r *Reporter) Holdout(ctx context.Context, q content.HoldoutQuery) (Report,
 	if origin.IsStored {
 		out.GeneratedAt, out.NewerDataAt = r.o.Now().UTC(), origin.NewerDataAt
 	}
+	if err == nil {
+		addSourceWarnings(&out, r.warnOfHoldoutSources(ctx, out))
+	}
 	return out, err
 }
 

@@ -9,6 +9,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/sourcehealth"
 	"github.com/xpd-platform/xpd/pipeline"
 	"github.com/xpd-platform/xpd/report/internal/analysis"
 	"github.com/xpd-platform/xpd/report/internal/columnar"
@@ -50,6 +51,8 @@ type Options struct {
 	StoreAbove int64         // the number of units from which a result is stored; 0 means 100,000
 	// OlderNodes lists the nodes that may run a release with incremental aggregates. If it is nil, their tables are never dropped.
 	OlderNodes func() []string
+	// SourceProblems lists the rows that feeds and SQL tracking have failed to store. If it is nil, reports do not warn of such rows.
+	SourceProblems func(context.Context) []sourcehealth.Problem
 }
 
 // Reporter computes reports, with limited concurrency. It is safe for concurrent use.
@@ -89,6 +92,12 @@ func (r *Reporter) Report(ctx context.Context, key string) (Report, error) {
 // context.DeadlineExceeded.
 func (r *Reporter) ReportWith(ctx context.Context, key string, s Settings) (Report, error) {
 	out, _, err := r.getReport(ctx, key, s, results.Wait{Recompute: s.Afresh})
+	if err != nil {
+		return out, err
+	}
+	s.Run = out.Run
+	warnings, err := r.warnOfSources(ctx, key, s)
+	addSourceWarnings(&out, warnings)
 	return out, err
 }
 

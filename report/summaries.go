@@ -32,7 +32,9 @@ func (r *Reporter) Gist(ctx context.Context, key string) (content.Gist, error) {
 	if err != nil {
 		return content.Gist{}, err
 	}
-	return r.storeSummary(ctx, e, result, origin.Inputs)
+	g, err := r.storeSummary(ctx, e, result, origin.Inputs)
+	r.addSourceTrouble(ctx, r.listSourceProblems(ctx), e, &g)
+	return g, err
 }
 
 // storeSummary summarizes the standard report of e, and stores the summary with the report's inputs. It changes the report's names.
@@ -76,6 +78,9 @@ func (r *Reporter) Gists(ctx context.Context) (out content.Gists, err error) {
 		}
 		return err
 	})
+	if err == nil {
+		err = r.addSourceTroubles(ctx, out.Gists)
+	}
 	if err != nil {
 		return out, fmt.Errorf("list the report summaries: %w", err)
 	}

@@ -17,6 +17,8 @@ type Report struct {
 	BeatControl []string `json:"beat_control,omitempty"` // The treatments that beat the control on the first goal. Set after the run has stopped.
 	Warnings    []string `json:"warnings,omitempty"`     // Warnings about the data behind the result.
 	Experiment  string   `json:"experiment"`
+	// The warnings about rows that feeds or SQL tracking have failed to store. They are also among the warnings.
+	SourceWarnings []string `json:"source_warnings,omitempty"`
 	// The metrics that were added or changed after the run's events were archived.
 	IgnoredMetrics []string `json:"ignored_metrics,omitempty"`
 	// Present if archiving or retention has removed events that the results need.

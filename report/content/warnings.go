@@ -67,7 +67,7 @@ func Warn(r Report) []string {
 	if warning := r.Breakdown.Warning(); warning != "" {
 		out = append(out, warning)
 	}
-	return append(out, r.Checks.warnings()...)
+	return slices.Concat(out, r.Checks.warnings(), r.SourceWarnings)
 }
 
 // capWarnings returns a warning if the cap of m limits over a third of the units that have a value, in any currency. Such a cap does not

@@ -217,7 +217,7 @@ func (d *daemon) initExperiments() (err error) {
 		DB: d.database, ListenConn: d.database.connect, Guard: d.guard, Now: time.Now, CacheUnits: d.CacheUnits, Timeout: d.Timeout,
 		Logger: d.Logger, Registry: d.Registry, SinkKeys: sinkOpener{credentialsFile: d.Keys}.loadCredentials, Longer: d.membership.plannedPause,
 		MaxBlocked: d.maxBlocked, CacheDir: d.Dir, ReportEngine: d.engineOptions(), OlderNodes: d.listNodesWithAggregates,
-		OnErasure: d.erasures.Record, RewindMark: d.rewindMark,
+		OnErasure: d.erasures.Record, RewindMark: d.rewindMark, SourceProblems: d.newSourceChecker().ListProblems,
 	})
 	if err == nil {
 		d.feeds, d.models = newFeeds(d), newModels(d)

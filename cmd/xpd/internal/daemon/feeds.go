@@ -9,6 +9,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/xpd-platform/xpd/cmd/xpd/internal/sourcecheck"
 	"github.com/xpd-platform/xpd/feed/loader"
 	feedsource "github.com/xpd-platform/xpd/feed/source"
 	"github.com/xpd-platform/xpd/internal/credentials"
@@ -23,6 +24,10 @@ const (
 
 func feedStore(d *daemon) loader.Store {
 	return loader.Store{DB: d.database, Now: time.Now, Forbidden: d.listPrivatePaths, Open: d.openFeedSource, TempDir: d.Dir}
+}
+
+func (d *daemon) newSourceChecker() *sourcecheck.Checker {
+	return &sourcecheck.Checker{Tracking: d.trackingPrimary(), Feeds: feedStore(d), Now: time.Now, Logger: d.Logger}
 }
 
 // listPrivatePaths returns the paths with the node's data and secrets, which no feed may read.
