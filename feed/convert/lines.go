@@ -12,6 +12,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/xpd-platform/xpd/feed/internal/paging"
 	"github.com/xpd-platform/xpd/tabular"
 	"github.com/xpd-platform/xpd/tabular/cells"
 )
@@ -154,9 +155,10 @@ func (c *Converter) readPage(shape *Shape, page *io.SectionReader, lineOffset *i
 	sparseIndexes := findColumnIndexes(t, shape.sparse)
 	var totals cells.Totals
 	peek := func() (tabular.Row, error) { return t.Peek(0) }
+	linesLeft, isLimited := paging.FindLimit(page)
 	for first := *lineOffset; ; {
 		row, err := t.Next()
-		if errors.Is(err, io.EOF) {
+		if errors.Is(err, io.EOF) || isLimited && linesLeft == 0 {
 			return append(totals.Remarks(), t.Remarks()...), nil
 		} else if err != nil {
 			return nil, fmt.Errorf("after line %d: %w", *lineOffset-first, err)
@@ -164,7 +166,7 @@ func (c *Converter) readPage(shape *Shape, page *io.SectionReader, lineOffset *i
 		if !t.Typed && totals.Skip(row, peek) {
 			continue
 		}
-		*lineOffset = first + row.Last
+		*lineOffset, linesLeft = first+row.Last, linesLeft-1
 		l := Line{Shape: shape, No: first + row.Line, Raw: row.Raw, Bad: row.Bad, Types: row.Types, Numeric: row.Numeric}
 		l.Omitted = clearRequiredMarks(row.Omitted, sparseIndexes)
 		if l.Bad == "" && len(row.Fields) != len(t.Header) {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/feed/convert"
+	"github.com/xpd-platform/xpd/feed/internal/paging"
 	"github.com/xpd-platform/xpd/feed/source"
 	"github.com/xpd-platform/xpd/feed/wire"
 	"github.com/xpd-platform/xpd/internal/panics"
@@ -89,6 +90,9 @@ func (r *run) loadFile(ctx context.Context, from Source, listed source.File, pre
 		return r.refuseFile(ctx, f, previous, nil, err) // Record the file so that a user can skip it.
 	}
 	defer copied.Close()
+	if slices.Contains(copied.Remarks, paging.UnverifiedRemark) && !r.mayLackRows {
+		r.mayLackRows, r.warnings = true, append(r.warnings, paging.UnverifiedRemark)
+	}
 	f.Sum = copied.Sum()
 	if previous.Sum == f.Sum && previous.isDone() {
 		return r.writeState(ctx, func(ctx context.Context, tx pgx.Tx, _ *state) error {

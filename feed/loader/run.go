@@ -36,6 +36,7 @@ type run struct {
 	waiting     int             // the number of files that were postponed because they may still be written to
 
 	warnings    []string // problems with the source that do not fail the run; recordOutcome stores them
+	mayLackRows bool     // the pages of an HTTP source could not be verified, so the next run requests the same time window
 	unpublished bool     // the feed replaces its whole table (to.table.snapshot), and still waits for a complete export
 }
 
@@ -105,8 +106,10 @@ func (r *run) recordOutcome(ctx context.Context, tx pgx.Tx, st *state, failure e
 			st.Stopped = text
 		}
 		failure = errors.New(text)
-	} else if st.Through = r.until; st.Again == r.initial.Again {
-		st.Again = wire.FeedRange{}
+	} else if !r.mayLackRows {
+		if st.Through = r.until; st.Again == r.initial.Again {
+			st.Again = wire.FeedRange{}
+		}
 	}
 	now := r.o.Store.Now().UTC()
 	st.Running.File, st.Running.Waiting, st.Answered = r.currentFile, r.waiting, r.initial.Asked

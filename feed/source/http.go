@@ -35,6 +35,8 @@ type httpSource struct {
 
 	ignoresNext bool // The feed sets from.next to none, so no link or cursor to a next page is followed.
 
+	volatile map[string]bool // The columns that get new values in every response, and that the hashes of rows omit.
+
 	canceled func() error // Returns an error once the fetch is canceled, which interrupts the parsing of a page.
 }
 

@@ -8,7 +8,6 @@ import (
 	"net/http"
 	"strings"
 
-	"github.com/xpd-platform/xpd/feed"
 	"github.com/xpd-platform/xpd/internal/words"
 	"github.com/xpd-platform/xpd/tabular"
 )
@@ -28,6 +27,10 @@ type paginator struct {
 	opener       byte     // The first character of the first page, if that page is JSON or XML.
 	root         string   // The root element of the first page, if that page is XML.
 	unusedNext   nextPage // A next page that the first page names, but that the feed does not follow.
+	hasRepeated  bool     // The pagination has ended at a page that repeats an earlier page.
+
+	watch   *changeWatch // nil if the rows cannot shift between the pages
+	scratch *Copy        // Receives the pages that are requested out of turn.
 }
 
 // response is one fetched page.
@@ -44,8 +47,25 @@ func (r response) open() *io.SectionReader { return io.NewSectionReader(r.body, 
 func (p *httpSource) fetch(ctx context.Context, _ File, to *Copy) error {
 	p.canceled = ctx.Err
 	w := &paginator{httpSource: p, to: to, at: pagePosition{page: 1, cursor: p.from.FirstCursor}, seen: map[digest]bool{}}
+	defer func() {
+		if w.scratch != nil {
+			_ = w.scratch.Close() // The file is temporary.
+		}
+	}()
+	walkErr := w.walkPages(ctx) // A change of the source can also be the cause of an error.
+	switch changed, err := w.hasChanged(ctx); {
+	case changed:
+		return w.rereadPages(ctx, walkErr)
+	case walkErr == nil && err != nil:
+		return fmt.Errorf("cannot check whether the source has changed between the pages: %w", err)
+	}
+	return walkErr
+}
+
+// walkPages requests each page once, in order.
+func (w *paginator) walkPages(ctx context.Context) error {
 	for ; w.at.page <= maxPages; w.at.page++ {
-		r, err := p.fetchPage(ctx, w.at, to)
+		r, err := w.fetchPage(ctx, w.at, w.to)
 		var more bool
 		switch {
 		case err == nil:
@@ -56,16 +76,20 @@ func (p *httpSource) fetch(ctx context.Context, _ File, to *Copy) error {
 			err = nil
 		}
 		if err != nil {
-			return fmt.Errorf("page %d: %w", p.pageNumber(w.at), err)
+			return fmt.Errorf("page %d: %w", w.pageNumber(w.at), err)
 		}
 		if !more {
 			return w.verifyComplete(ctx)
 		}
-		if p.o.Progress != nil {
-			p.o.Progress(w.fetchedPages, w.fetchedRows)
-		}
+		w.reportPages(w.fetchedPages, w.fetchedRows)
 	}
 	return fmt.Errorf("the source has more than %s pages: request larger pages", words.Count(maxPages))
+}
+
+func (p *httpSource) reportPages(pages, rows int) {
+	if p.o.Progress != nil {
+		p.o.Progress(pages, rows)
+	}
 }
 
 // fetchPage appends the page at a position to a copy.
@@ -92,8 +116,13 @@ func (p *httpSource) isNumbered() bool {
 
 // isPastEnd reports whether err is a server's refusal to serve a page after the end that the server has reported.
 func (w *paginator) isPastEnd(err error) bool {
+	return isRefusal(err) && w.reported.isComplete(w.fetchedPages, w.fetchedRows)
+}
+
+// isRefusal reports whether err has a status with which servers refuse a page that does not exist.
+func isRefusal(err error) bool {
 	refused, ok := errors.AsType[*statusError](err)
-	if !ok || !w.reported.isComplete(w.fetchedPages, w.fetchedRows) {
+	if !ok {
 		return false
 	}
 	switch refused.status {
@@ -138,7 +167,12 @@ func (w *paginator) readPage(ctx context.Context, r response) (more bool, err er
 	if rows.count == 0 && w.reported.hasMore.source == "" { // Such a page does not revoke the previous page's report.
 		w.reported.hasMore = hadMore
 	}
-	return w.acceptPage(r, next, rows)
+	read := &pageRead{response: r, at: w.at}
+	read.setRows(rows)
+	if more, err = w.acceptPage(r, next, rows); err == nil && !w.hasRepeated {
+		more = w.watchPage(ctx, read, more)
+	}
+	return more, err
 }
 
 // recordFormat remembers the first page's opening character and XML root, with which later pages are compared.
@@ -230,10 +264,13 @@ func (w *paginator) advance(r response, next string, rows int) (more bool, err e
 	return true, nil
 }
 
+// repeatedPageRemark starts the remark on a pagination that has ended at a repeated page.
+const repeatedPageRemark = "pagination ended at page"
+
 // dropRepeatedPage removes the latest page from the copy, because it repeats an earlier page. Some servers do that for every
 // request past the end. dropRepeatedPage returns an error if the repetition points to a mistake in the pagination settings.
 func (w *paginator) dropRepeatedPage() error {
-	w.to.Pages = w.to.Pages[:len(w.to.Pages)-1]
+	w.to.Pages, w.hasRepeated = w.to.Pages[:len(w.to.Pages)-1], true
 	switch {
 	case w.reported.isComplete(w.fetchedPages, w.fetchedRows):
 	case w.at.page == 2 && w.from.Next == "":
@@ -242,84 +279,7 @@ func (w *paginator) dropRepeatedPage() error {
 	case w.at.page == 2 && w.from.Uses("cursor") && isPageURL(w.at.cursor):
 		return fmt.Errorf("the page is the same as the first page, because %s is a URL and not a cursor. Remove {{cursor}} from the request, so that xpd follows the URL", w.from.Next)
 	default:
-		w.to.Remarks = append(w.to.Remarks, fmt.Sprintf("pagination ended at page %d, which repeats the rows of an earlier page. If the source has more rows, check the pagination settings under from", w.pageNumber(w.at)))
+		w.to.Remarks = append(w.to.Remarks, fmt.Sprintf(repeatedPageRemark+" %d, which repeats the rows of an earlier page. If the source has more rows, check the pagination settings under from", w.pageNumber(w.at)))
 	}
 	return nil
-}
-
-// checkEmptyBody returns an error if a response without a body stands for a lost page, and not for the end. With numbered pages,
-// it may request the following page, and the empty page is lost if that page has new rows. Otherwise the page is lost if a JSON or
-// XML page was expected, unless the status is 204 or the source has confirmed that all rows were fetched.
-func (w *paginator) checkEmptyBody(ctx context.Context, r response) error {
-	const emptyResponseFormat = "the response is empty (HTTP %d), but %s, so rows are missing. If the next run fails too, check the server"
-	if w.at.page == 1 {
-		w.fetchedPages = 1
-	}
-	if !w.isNumbered() {
-		isDocument := w.o.Feed.Read.Rows != "" || w.opener == '[' || w.opener == '<' || w.opener == '{' && w.from.Next != ""
-		expectsPage := w.at.page > 1 || w.from.Next != ""
-		if isDocument && r.StatusCode != http.StatusNoContent && expectsPage && !w.reported.isComplete(w.fetchedPages, w.fetchedRows) {
-			return fmt.Errorf(emptyResponseFormat, r.StatusCode, "the page should contain rows or mark the end")
-		}
-		return nil
-	}
-	if w.reported.total.source != "" && w.fetchedRows <= w.reported.total.value || !w.from.Uses("page") && w.lastRows == 0 {
-		return nil // Either the total reveals a lost page, or the offset of the following page is unknown.
-	}
-	if _, found := w.probePage(ctx, pagePosition{page: w.at.page + 1, offset: w.at.offset + w.lastRows}); found {
-		return fmt.Errorf(emptyResponseFormat, r.StatusCode, "the following page has rows")
-	}
-	return ctx.Err()
-}
-
-// probePage requests a page without adding it to the download, and reports whether the page has rows that differ from every fetched
-// page. Servers refuse a page that does not exist in many ways, so every failure counts as a page without rows.
-func (w *paginator) probePage(ctx context.Context, at pagePosition) (rowSummary, bool) {
-	scratch, err := NewCopy(w.o.Dir)
-	if err != nil {
-		return rowSummary{}, false
-	}
-	defer scratch.Close()
-	scratch.reportProgress = w.to.reportProgress
-	r, err := w.fetchPage(ctx, at, scratch)
-	if err != nil || w.checkExpected(r) != nil || w.opener != 0 && findOpener(r) != w.opener {
-		return rowSummary{}, false
-	}
-	rows, err := w.summarizeRows(r)
-	return rows, err == nil && rows.count > 0 && !w.seen[rows.digest]
-}
-
-// verifyComplete returns an error if the source has more rows than were fetched.
-func (w *paginator) verifyComplete(ctx context.Context) error {
-	advice := "Check the pagination settings under from"
-	guessesFirstPage := w.from.Uses("page") && w.from.FirstPage == nil
-	if guessesFirstPage {
-		advice = "If the source numbers its pages from 0, set from.first_page to 0. Otherwise check the pagination settings under from"
-	}
-	const incompleteFormat = "fetched %s, but the source reports %s in %s, so nothing was loaded. %s, or set from.%s to %s to ignore that value"
-	switch r := w.reported; {
-	case w.unusedNext.source != "" && !r.isComplete(w.fetchedPages, w.fetchedRows):
-		return w.unusedNext.newError()
-	case w.fetchedRows < r.total.value:
-		return fmt.Errorf(incompleteFormat, words.CountNoun(w.fetchedRows, "row"), words.Count(r.total.value), r.total.source, advice, "total", feed.NotReported)
-	case w.fetchedPages < r.pageCount.value:
-		return fmt.Errorf(incompleteFormat, words.CountNoun(w.fetchedPages, "page"), words.Count(r.pageCount.value), r.pageCount.source, advice, "page_count", feed.NotReported)
-	case r.hasMore.value == 1: // 1 means true.
-		advice = "If the cursor is the ID of the last row, set from.next to a path such as data[-1].id. Otherwise check the pagination settings under from"
-		return fmt.Errorf(incompleteFormat, words.CountNoun(w.fetchedPages, "page"), "more", r.hasMore.source, advice, "has_more", feed.NotReported)
-	case guessesFirstPage && (r.total.value == 0 || r.total.value != w.fetchedRows) && w.hasPageZero(ctx):
-		return errors.New("page 0 has rows that the pages from 1 lack, so nothing was loaded. Set from.first_page to 0, or to 1 to ignore page 0")
-	}
-	return ctx.Err()
-}
-
-// hasPageZero reports whether the source has a page 0 with its own rows. Many servers treat page 0 as page 1, and rows
-// may have arrived during the run, so page 0 is also compared with a fresh page 1.
-func (w *paginator) hasPageZero(ctx context.Context) bool {
-	pageZero, found := w.probePage(ctx, pagePosition{page: 0})
-	if !found {
-		return false
-	}
-	pageOne, _ := w.probePage(ctx, pagePosition{page: 1})
-	return !pageZero.overlaps(pageOne)
 }

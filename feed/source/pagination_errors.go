@@ -43,11 +43,16 @@ func (w *paginator) checkPageError(r response) (pastEnd bool, err error) {
 		}
 		return false, nil
 	}
-	detail := found.source
-	if len(found.message) <= maxErrorMessage { // The message is never truncated, because only a complete credential is redacted.
-		detail += " (" + found.message + ")"
+	return false, found.newError()
+}
+
+// newError returns the error that fails a run because a page reports e.
+func (e pageError) newError() error {
+	detail := e.source
+	if len(e.message) <= maxErrorMessage { // The message is never truncated, because only a complete credential is redacted.
+		detail += " (" + e.message + ")"
 	}
-	return false, fmt.Errorf("the response reports an error in %s, so nothing was loaded. If the source marks the end of its rows in this way, set from.error to %s",
+	return fmt.Errorf("the response reports an error in %s, so nothing was loaded. If the source marks the end of its rows in this way, set from.error to %s",
 		detail, feed.NotReported)
 }
 

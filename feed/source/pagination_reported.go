@@ -42,6 +42,11 @@ func (r reported) isComplete(pages, rows int) bool {
 	return (hasTotal || r.pageCount.source+r.hasMore.source != "") && rows >= r.total.value && pages >= r.pageCount.value && r.hasMore.value == 0
 }
 
+// promisesMore reports whether the source has reported more than these numbers of pages and rows.
+func (r reported) promisesMore(pages, rows int) bool {
+	return rows < r.total.value || pages < r.pageCount.value || r.hasMore.value == 1
+}
+
 // reportSetting describes how to find one value in a response.
 type reportSetting struct {
 	name           string   // The name of the setting under from.
@@ -51,9 +56,8 @@ type reportSetting struct {
 	want           string // Describes a valid value, for error messages.
 }
 
-// readReported updates w.reported from a page.
-func (w *paginator) readReported(r response) error {
-	total := reportSetting{
+func (w *paginator) listReportSettings() (total, pageCount, hasMore reportSetting) {
+	total = reportSetting{
 		name: "total", configured: w.from.Total, parse: parseCount, want: "a whole number",
 		headers: []string{"X-Total-Count", "X-WP-Total", "X-Total"},
 		paths: []string{
@@ -64,12 +68,17 @@ func (w *paginator) readReported(r response) error {
 	if w.isNumbered() || w.from.Next != "" { // Without pagination, this name is as likely to be a sum of money.
 		total.paths = append(total.paths, "total")
 	}
-	pageCount := reportSetting{
+	pageCount = reportSetting{
 		name: "page_count", configured: w.from.PageCount, parse: parseCount, want: "a whole number",
 		headers: []string{"X-Total-Pages", "X-WP-TotalPages"}, paths: []string{"total_pages", "totalPages"},
 	}
-	hasMore := reportSetting{name: "has_more", configured: w.from.HasMore, parse: parseFlag, want: "true or false", paths: []string{"has_more", "hasMore"}}
+	hasMore = reportSetting{name: "has_more", configured: w.from.HasMore, parse: parseFlag, want: "true or false", paths: []string{"has_more", "hasMore"}}
+	return total, pageCount, hasMore
+}
 
+// readReported updates w.reported from a page.
+func (w *paginator) readReported(r response) error {
+	total, pageCount, hasMore := w.listReportSettings()
 	if r.body.Size() == 0 && w.at.page > 1 {
 		return nil
 	}

@@ -2,6 +2,7 @@ package source
 
 import (
 	"crypto/sha256"
+	"encoding/binary"
 	"encoding/xml"
 	"errors"
 	"fmt"
@@ -12,21 +13,21 @@ import (
 	"github.com/xpd-platform/xpd/tabular"
 )
 
-// sampledRows is the number of rows at the start of a page by which two pages are checked for an overlap.
-const sampledRows = 1000
-
 type digest [sha256.Size]byte
+
+func (d digest) shorten() uint64 { return binary.BigEndian.Uint64(d[:]) }
 
 // rowSummary describes the rows of a page without the envelope around them, which may contain a timestamp.
 type rowSummary struct {
 	count  int
 	digest digest   // The hash of all rows.
-	sample []digest // The hash of each of the first sampledRows rows.
+	hashes []uint64 // The hash of each row, if the rows can be read without the feed's columns.
 }
 
-// overlaps reports whether the samples of the two pages have a row in common.
+// overlaps reports whether the two pages have a row in common.
 func (s rowSummary) overlaps(other rowSummary) bool {
-	return slices.ContainsFunc(s.sample, func(row digest) bool { return slices.Contains(other.sample, row) })
+	counts := countRows(other.hashes)
+	return slices.ContainsFunc(s.hashes, func(row uint64) bool { return counts[row] > 0 })
 }
 
 // summarizeRows counts and hashes the rows of a page. It counts the items of the outermost list, as the server does. If the
@@ -84,6 +85,11 @@ func (p *httpSource) openRows(r response, list string, extraColumns []string) (*
 // scanRows calls visit for each item of the list at a path. The table has the extraColumns even if no item has them.
 func (p *httpSource) scanRows(r response, list string, extraColumns []string, visit func(*tabular.Table, tabular.Row)) error {
 	t, err := p.openRows(r, list, extraColumns)
+	return visitRows(t, err, visit)
+}
+
+// visitRows calls visit for each row of t, and closes t. err is the result of opening t.
+func visitRows(t *tabular.Table, err error, visit func(*tabular.Table, tabular.Row)) error {
 	if errors.Is(err, tabular.ErrNoRows) {
 		return nil
 	} else if err != nil {
@@ -101,26 +107,40 @@ func (p *httpSource) scanRows(r response, list string, extraColumns []string, vi
 	}
 }
 
-// hashRows counts and hashes the items of the list at the path list. It ignores empty values and the values of the XML envelope.
-func (p *httpSource) hashRows(r response, list string) (rowSummary, error) {
-	var summary rowSummary
-	envelope, pageHash := findEnvelope(r), sha256.New()
-	err := p.scanRows(r, list, nil, func(t *tabular.Table, row tabular.Row) {
-		var cells []string
+type cell struct{ column, value string }
+
+// scanCells calls visit with the cells of each item of the list at a path. It omits empty values, the values of the XML envelope and
+// the volatile columns.
+func (p *httpSource) scanCells(r response, list string, visit func(tabular.Row, []cell)) error {
+	envelope := findEnvelope(r)
+	return p.scanRows(r, list, nil, func(t *tabular.Table, row tabular.Row) {
+		var cells []cell
 		for i, value := range row.Fields[:min(len(row.Fields), len(t.Header))] {
-			if outer, _, nested := strings.Cut(t.Header[i], "."); value != "" && (!nested || !slices.Contains(envelope, outer)) {
-				cells = append(cells, t.Header[i]+"\x00"+value)
+			outer, _, nested := strings.Cut(t.Header[i], ".")
+			if value != "" && (!nested || !slices.Contains(envelope, outer)) && !p.volatile[t.Header[i]] {
+				cells = append(cells, cell{t.Header[i], value})
 			}
 		}
+		visit(row, cells)
+	})
+}
+
+// hashRows counts and hashes the items of the list at the path list.
+func (p *httpSource) hashRows(r response, list string) (rowSummary, error) {
+	var summary rowSummary
+	pageHash := sha256.New()
+	err := p.scanCells(r, list, func(row tabular.Row, cells []cell) {
+		var texts []string
+		for _, c := range cells {
+			texts = append(texts, c.column+"\x00"+c.value)
+		}
 		if row.Bad != "" {
-			cells = append(cells, row.Raw)
+			texts = append(texts, row.Raw)
 		}
-		slices.Sort(cells) // A server may write the members of an object in any order.
-		sum := digest(sha256.Sum256([]byte(strings.Join(cells, "\x00"))))
+		slices.Sort(texts) // A server may write the members of an object in any order.
+		sum := digest(sha256.Sum256([]byte(strings.Join(texts, "\x00"))))
 		pageHash.Write(sum[:])
-		if summary.count++; summary.count <= sampledRows {
-			summary.sample = append(summary.sample, sum)
-		}
+		summary.count, summary.hashes = summary.count+1, append(summary.hashes, sum.shorten())
 	})
 	summary.digest = digest(pageHash.Sum(nil))
 	return summary, err

@@ -64,7 +64,7 @@ func fetchIDs(t *testing.T, from, rows string, serve func(pageRequest)) string {
 	var requests atomic.Int64
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		at, _ := strconv.Atoi(r.URL.Query().Get("at"))
-		if n := int(requests.Add(1)); n <= 20 {
+		if n := int(requests.Add(1)); n <= 100 {
 			serve(pageRequest{w, r, at, n})
 		} else {
 			http.Error(w, "the pagination does not end", http.StatusTeapot)
@@ -134,6 +134,7 @@ func TestPagination(t *testing.T) {
 			r.writeJSON(r.at+1, "")
 		}
 	}
+	var hasGrown atomic.Bool
 	const byPage, byOffset, byCursor = "?at={{page}}", "?at={{offset}}", "?at={{cursor}}"
 	for name, tt := range map[string]struct {
 		from  string
@@ -148,12 +149,17 @@ func TestPagination(t *testing.T) {
 		"page 0 is page 1":             {byPage, func(r pageRequest) { r.writeJSON(max(1, r.at), "") }, allIDs},
 		"page 0 is the last page":      {byPage, func(r pageRequest) { r.writeJSON(map[int]int{0: 3, 1: 1, 2: 2, 3: 3}[r.at], "") }, allIDs},
 		"page 0 is a page 1 that has grown": {byPage, func(r pageRequest) {
-			if r.serial > 4 {
-				fmt.Fprint(r, `{"data":[{"id":0},{"id":1},{"id":2}]}`)
+			if r.at == 0 {
+				hasGrown.Store(true)
+			}
+			if hasGrown.Load() {
+				fmt.Fprintf(r, `{"data":[%s]}`, map[int]string{
+					1: `{"id":0},{"id":1},{"id":2}`, 2: `{"id":3},{"id":4},{"id":5}`, 3: `{"id":6},{"id":7},{"id":8}`, 4: `{"id":9}`,
+				}[max(1, r.at)])
 			} else {
 				r.writeJSON(r.at, "")
 			}
-		}, allIDs},
+		}, "0" + allIDs},
 
 		"link with two relations": {"", links(`<?at=%d>; rel="last next"`), allIDs},
 		"link among others":       {"", links(`<?at=7>; title="a, b; rel=next <c>"; rel=prev, <?at=%d>;REL = Next;type="a/b"`), allIDs},

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/xpd-platform/xpd/feed"
+	"github.com/xpd-platform/xpd/feed/internal/paging"
 	"github.com/xpd-platform/xpd/internal/words"
 )
 
@@ -202,7 +203,7 @@ func (c *Copy) Write(p []byte) (int, error) {
 	}
 	c.reportProgress()
 	c.sum.Write(p)
-	return c.file.Write(p)
+	return c.file.WriteAt(p, c.size-int64(len(p)))
 }
 
 // Add appends a page.
@@ -211,6 +212,26 @@ func (c *Copy) Add(page io.Reader) error {
 	_, err := io.Copy(c, page)
 	c.Pages = append(c.Pages, io.NewSectionReader(c.file, from, c.size-from))
 	return err
+}
+
+// reset removes all pages.
+func (c *Copy) reset() {
+	c.Pages, c.size = nil, 0
+	c.sum.Reset()
+}
+
+// discardIfLast frees the space of a page if that page is the last. The checksum is then no longer valid.
+func (c *Copy) discardIfLast(page *io.SectionReader) {
+	if last := len(c.Pages) - 1; last >= 0 && c.Pages[last] == page {
+		c.Pages, c.size = c.Pages[:last], c.size-page.Size()
+	}
+}
+
+// limitLastPage excludes all but the first lines of the last page.
+func (c *Copy) limitLastPage(lines int) {
+	last := len(c.Pages) - 1
+	c.Pages[last] = paging.Limit(c.Pages[last], lines)
+	c.sum.Write(fmt.Append(nil, "limit ", lines))
 }
 
 // Sum returns the SHA-256 checksum of the content, in hexadecimal.
