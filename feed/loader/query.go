@@ -6,6 +6,7 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"math"
+	"slices"
 	"strings"
 	"time"
 
@@ -32,6 +33,7 @@ const batchesPerPage = 4
 // scan reads a range of a query, and advances one cursor. Each batch of new rows is recorded as a file with one part.
 type scan struct {
 	run     *run
+	source  database
 	reader  *pgsource.Reader
 	shape   *convert.Shape // the query's columns
 	cursor  cursor         // as stored
@@ -50,12 +52,12 @@ func (r *run) loadQuery(ctx context.Context, from database) error {
 	if err != nil {
 		return err
 	}
-	regular := &scan{run: r, reader: reader, shape: shape}
+	regular := &scan{run: r, source: from, reader: reader, shape: shape}
 	if err := regular.openRegular(ctx); err != nil {
 		return err
 	}
 	if r.initial.Again != (wire.FeedRange{}) && reader.Cursor.Type != pgsource.Integer {
-		if err := (&scan{run: r, reader: reader, shape: shape}).reload(ctx, *cmp.Or(regular.cursor.Position, &regular.cursor.RereadFrom)); err != nil {
+		if err := (&scan{run: r, source: from, reader: reader, shape: shape}).reload(ctx, *cmp.Or(regular.cursor.Position, &regular.cursor.RereadFrom)); err != nil {
 			return err
 		}
 	}
@@ -242,6 +244,10 @@ func (s *scan) describeBatch(rows []pgsource.Row) (file, []convert.Line) {
 	if e := s.run.To.Events; e != nil && e.Order != "" && c.Batches == 0 && !c.IsReload {
 		f.Remarks = append(f.Remarks, "the feed cannot see deleted rows, so a deleted order keeps counting: "+
 			"keep the row and return a total of 0, or add a trigger that calls xpd.track_order")
+		if strings.EqualFold(e.OccurredAt, s.run.From.Cursor) && e.ID == "" {
+			f.Remarks = append(f.Remarks, "the cursor is the time of placing, so the feed misses later changes and cancellations of an order: "+
+				"if orders can change, set from.cursor to the time of the last change")
+		}
 	}
 	shape := *s.shape
 	shape.File, shape.Modified = f.Name, now
@@ -276,7 +282,11 @@ func (s *scan) storeRows(ctx context.Context, rows []pgsource.Row, advance func(
 		return err
 	}
 	defer plan.Close()
-	f.Remarks = append(f.Remarks, plan.Remarks...)
+	stale, err := r.listStaleRemarks(ctx, convert.Lines(lines), plan)
+	if err != nil {
+		return err
+	}
+	f.Remarks = slices.Concat(f.Remarks, plan.Remarks, stale)
 	records, err := queryRows[file](ctx, r.o.Store.DB, `SELECT `+fileColumns+` FROM feed_file WHERE feed = $1 AND name = $2`, r.id, f.Name)
 	if err != nil {
 		return err
@@ -292,11 +302,16 @@ func (s *scan) storeRows(ctx context.Context, rows []pgsource.Row, advance func(
 		if !last {
 			return fmt.Errorf("internal error: %s does not fit into one transaction", f.Name)
 		}
-		part.ReadAt = s.began
+		cancelled, err := s.cancelNegativeOrders(ctx, lines, part.Events)
+		if err != nil {
+			return err
+		}
+		part.ReadAt, f.Remarks = s.began, append(f.Remarks, cancelled...)
 		return r.storePart(ctx, part, s.cursor.IsReload, func(ctx context.Context, tx pgx.Tx, st *state, store func() (experiment.ImportResult, error)) error {
 			if isNew, err := advance(ctx, tx); err != nil || !isNew {
 				return err
 			}
+			st.OrdersSource = cmp.Or(r.ordersSource, st.OrdersSource)
 			if err := r.writeFileRecord(ctx, tx, st, f, previous, nil); err != nil {
 				return err
 			}

@@ -27,7 +27,8 @@ type run struct {
 	o            Options
 	observations fileObservations // when each file that may still be growing was last seen to change
 	converter    *convert.Converter
-	prepared     bool // the destination is ready for rows
+	prepared     bool   // the destination is ready for rows
+	ordersSource string // the new value of state.OrdersSource, or ""
 
 	until       time.Time       // the start of the run, which ends the time window of an HTTP source
 	reloading   bool            // the run is reloading a past range of an HTTP source

@@ -29,6 +29,8 @@ type state struct {
 	Total    wire.FeedCounts `json:"total"`
 
 	Published int64 `json:"published,omitempty"` // the value of Loads when a feed with to.table.snapshot last replaced its table's rows
+
+	OrdersSource string `json:"orders_source,omitempty"` // the cursor.Source of the latest query that has returned totals of orders
 }
 
 func (s *state) isHalted() bool { return s.Paused || s.Stopped != "" }
