@@ -53,7 +53,7 @@ func (p *httpSource) fetch(ctx context.Context, _ File, to *Copy) error {
 		}
 	}()
 	walkErr := w.walkPages(ctx) // A change of the source can also be the cause of an error.
-	switch changed, err := w.hasChanged(ctx); {
+	switch changed, err := w.hasChanged(ctx, walkErr != nil); {
 	case changed:
 		return w.rereadPages(ctx, walkErr)
 	case walkErr == nil && err != nil:

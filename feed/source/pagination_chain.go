@@ -90,6 +90,7 @@ type chainBuilder struct {
 	offsets      map[int]int // The number of rows before each page.
 	pageSize     int         // The largest number of rows on a page.
 	calm         int         // The number of repeated reads since the last read that showed a change.
+	firstRows    []uint64    // The rows of the latest read of the first page.
 	sawChange    bool
 }
 
@@ -106,6 +107,9 @@ func (b *chainBuilder) read(ctx context.Context, page int) (*pageRead, error) {
 	p, err := b.readAt(ctx, at)
 	if err != nil {
 		return nil, fmt.Errorf("page %d: %w", b.pageNumber(at), err)
+	}
+	if page == 1 {
+		b.firstRows = p.rows
 	}
 	if len(p.rows) > 0 {
 		b.seen[p.digest], b.pageSize = true, max(b.pageSize, len(p.rows))
@@ -157,7 +161,11 @@ func (b *chainBuilder) extend(ctx context.Context, c *chain) (_ *chain, isEnd bo
 		case err != nil:
 			return nil, false, err
 		case len(next.rows) == 0 || isRepeated:
-			ends++
+			// A source that promises more rows is given time to settle, after which the missing rows fail the run.
+			isDoubtful := isRepeated || c.reported.promisesMore(c.at.page, c.at.offset+len(c.rows))
+			if ends++; ends >= endReads && (!isDoubtful || same >= endReads) {
+				return c, true, nil
+			}
 		case same >= 2 && b.calm >= calmReads:
 			return &chain{next, c, len(c.rows)}, false, nil
 		default:
@@ -175,9 +183,6 @@ func (b *chainBuilder) extend(ctx context.Context, c *chain) (_ *chain, isEnd bo
 			return again, false, nil
 		default:
 			c, chains, same = again, append(chains, again), 0
-		}
-		if ends >= endReads && (!isRepeated || same >= endReads) {
-			break
 		}
 		if joined := spliceAny(chains, following); joined != nil {
 			return joined, false, nil
@@ -229,7 +234,8 @@ func (b *chainBuilder) readAgain(ctx context.Context, c *chain) (*chain, error) 
 
 // isRepeatedPage reports whether next looks like the last or the first page, which some servers send for a request past the end.
 func (b *chainBuilder) isRepeatedPage(ctx context.Context, c *chain, next *pageRead) (bool, error) {
-	if isSame := slices.Equal(next.rows, c.rows); isSame || !b.hasRepeated || c.at.page == 1 || len(next.rows) == 0 {
+	mayWrap := b.watch.wraps || b.hasRepeated || sharesMostRows(next.rows, b.firstRows)
+	if isSame := slices.Equal(next.rows, c.rows); isSame || !mayWrap || c.at.page == 1 || len(next.rows) == 0 {
 		return isSame, nil
 	}
 	first, err := b.read(ctx, 1)
@@ -237,5 +243,5 @@ func (b *chainBuilder) isRepeatedPage(ctx context.Context, c *chain, next *pageR
 		return false, err
 	}
 	b.scratch.discardIfLast(first.body)
-	return sharesMostRows(next.rows, first.rows), nil
+	return len(next.rows) == len(first.rows) && sharesMostRows(next.rows, first.rows), nil
 }

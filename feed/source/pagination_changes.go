@@ -23,6 +23,7 @@ type changeWatch struct {
 	first, last *pageRead   // last is nil while the first page seems to have all rows.
 	suspects    []*pageRead // The pages at whose end the rows may have shifted.
 	latest      *pageRead   // The latest page of the pagination that had rows.
+	wraps       bool        // The server has sent the first page for a request past the end.
 }
 
 // watchPage records a page of the pagination, and finds the last page early. more is true if another page follows. watchPage returns
@@ -61,8 +62,10 @@ func (w *paginator) findLastPage(ctx context.Context) {
 		}
 		p, err := w.readAt(ctx, c.locate(page, (page-1)*c.pageSize))
 		switch {
-		case err != nil, len(p.rows) == 0, p.digest == c.first.digest:
+		case err != nil, len(p.rows) == 0:
 			beyond = page
+		case p.digest == c.first.digest:
+			beyond, c.wraps = page, true
 		case p.digest == c.last.digest: // The server repeats its last page.
 			return
 		case p.reported.isComplete(page, p.at.offset+len(p.rows)):
@@ -75,8 +78,8 @@ func (w *paginator) findLastPage(ctx context.Context) {
 }
 
 // hasChanged reports whether rows may have shifted since the first page was read. Rows that were only appended to the last
-// page shift nothing.
-func (w *paginator) hasChanged(ctx context.Context) (bool, error) {
+// page shift nothing, but if the pagination has failed, a new total may be the cause.
+func (w *paginator) hasChanged(ctx context.Context, hasFailed bool) (bool, error) {
 	c := w.watch
 	if c == nil || c.last == nil {
 		return false, nil
@@ -94,7 +97,8 @@ func (w *paginator) hasChanged(ctx context.Context) (bool, error) {
 				}
 			}
 		}
-		if !startsWith(now.rows, before.rows) {
+		hasNewSize := now.reported.total != w.reported.total || now.reported.pageCount != w.reported.pageCount
+		if !startsWith(now.rows, before.rows) || hasFailed && hasNewSize {
 			return true, nil
 		}
 	}
@@ -123,7 +127,8 @@ func (w *paginator) probeVolatileColumns(ctx context.Context) error {
 // the hashes of rows. It reports whether it found any. The other columns must still tell the rows apart, and must show that
 // both reads of the page have mostly the same rows.
 func (w *paginator) learnVolatileColumns(before, now *pageRead) bool {
-	if len(before.rows) < 2 || len(now.rows) < 2 || before.isOpaque || now.isOpaque {
+	const minRows = 3 // Fewer rows can agree in the other columns by chance, and so can the few rows of a last page.
+	if before.at.page != 1 || len(before.rows) < minRows || len(now.rows) < minRows || before.isOpaque || now.isOpaque {
 		return false
 	}
 	cells, volatile := map[cell]bool{}, map[string]bool{}
@@ -145,7 +150,7 @@ func (w *paginator) learnVolatileColumns(before, now *pageRead) bool {
 	known, a, b := w.volatile, *before, *now
 	maps.Copy(volatile, known)
 	w.volatile = volatile
-	if w.hashPage(&a) != nil || w.hashPage(&b) != nil || countDistinct(a.rows) < max(2, countDistinct(before.rows)) || !sharesMostRows(a.rows, b.rows) {
+	if w.hashPage(&a) != nil || w.hashPage(&b) != nil || countDistinct(a.rows) < max(minRows, countDistinct(before.rows)) || !sharesMostRows(a.rows, b.rows) {
 		w.volatile = known
 		return false
 	}

@@ -36,7 +36,8 @@ func (p *pageRead) isAlignedWith(other *pageRead) bool {
 		if row == other.rows[i] {
 			continue
 		}
-		if updated++; i == 0 || i == len(p.rows)-1 || 2*updated > len(p.rows) {
+		hasMoved := slices.Contains(p.rows, other.rows[i]) || slices.Contains(other.rows, row)
+		if updated++; hasMoved || i == 0 || i == len(p.rows)-1 || 2*updated > len(p.rows) {
 			return false
 		}
 	}
