@@ -112,6 +112,7 @@ type Table struct {
 	mergedColumns   []string // the quoted names of the columns whose merged cells were not filled
 	paddedCells     int64    // the number of cells whose number format adds leading zeros
 	firstPadded     string   // says how the first of those cells was read
+	otherCurrency   string   // describes the first cell that shows another currency than an earlier cell of its column
 	uncalculated    int64    // the number of formulas below the header that have no saved result
 }
 
@@ -213,6 +214,10 @@ func (t *Table) Remarks() []string {
 	}
 	if t.uncalculated > 0 {
 		notes = append(notes, fmt.Sprintf("formulas have no saved result (%d): open the workbook in a spreadsheet program and save it again", t.uncalculated))
+	}
+	if t.otherCurrency != "" {
+		notes = append(notes, "a column shows several currencies ("+t.otherCurrency+"), but xpd reads only the numbers: "+
+			"unless another column names each row's currency, add such a column")
 	}
 	if t.paddedCells > 0 {
 		notes = append(notes, fmt.Sprintf("cells show leading zeros that the workbook does not store (%d), so %s: "+

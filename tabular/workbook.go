@@ -21,11 +21,12 @@ const maxSheets = 10_000
 // workbook streams an .xlsx file (ECMA-376). Excelize is not used here, because it holds the whole
 // file in memory and does not report the types of cells while it streams rows.
 type workbook struct {
-	table   *Table
-	parts   map[string]*zip.File // the files in the archive, by lower-case name
-	sheets  []sheetEntry
-	styles  []numberStyle // by the index of a cell style
-	strings sharedStrings
+	table      *Table
+	parts      map[string]*zip.File // the files in the archive, by lower-case name
+	sheets     []sheetEntry
+	styles     []numberStyle  // by the index of a cell style
+	currencies map[int]string // the currency that a cell style shows, by the style's index
+	strings    sharedStrings
 
 	unpacked int64 // decompressed size of all parts so far, so that many small parts cannot evade the limits
 }
@@ -160,13 +161,19 @@ func (b *workbook) readWorkbookElement(d *xmlDecoder, e xml.StartElement) error 
 // readStyles finds out how each cell style shows a number.
 func (b *workbook) readStyles(part string) error {
 	literal, custom := regexp.MustCompile(`"[^"]*"|[\\_*].|\[[^]]*]`), map[int]numberStyle{}
+	currencies := map[int]string{} // by the ID of a number format
+	b.currencies = map[int]string{}
 	return b.visitMetadata(part, func(d *xmlDecoder, list xml.StartElement) error {
 		return d.eachChild(func(e xml.StartElement) error {
 			id, _ := strconv.Atoi(attributeOf(e, "numFmtId")) // The default, 0, is the format General.
 			switch list.Name.Local {
 			case "numFmts":
 				custom[id] = classifyFormat(id, strings.ToLower(attributeOf(e, "formatCode")), literal)
+				currencies[id] = findShownCurrency(attributeOf(e, "formatCode"))
 			case "cellXfs":
+				if currencies[id] != "" {
+					b.currencies[len(b.styles)] = currencies[id]
+				}
 				style, known := custom[id]
 				if !known {
 					style = classifyFormat(id, "", literal)

@@ -28,6 +28,8 @@ type sheetReader struct {
 	exact bool  // the file is an xpd export, so numbers are not rounded; a long number may be an ID
 
 	merged mergedCells
+
+	currencies map[int]string // the first currency that each column shows
 }
 
 func (b *workbook) openSheet(entry sheetEntry) (*sheetReader, error) {
@@ -117,6 +119,9 @@ func (s *sheetReader) noteNumberFormat(cell xml.StartElement, row *Row, column i
 	style, text := s.book.styleOf(cell), row.Fields[column]
 	if style == styleMoney && len(row.ShownAsMoney) < len(row.Fields) { // A damaged row can repeat a cell.
 		row.ShownAsMoney = append(row.ShownAsMoney, column)
+	}
+	if style == styleMoney {
+		s.compareCurrency(cell, column)
 	}
 	if s.width > 0 && style.addsZeros(text) {
 		s.book.table.countPaddedCell(attributeOf(cell, "r"), text)
