@@ -88,9 +88,7 @@ func (r *run) loadFile(ctx context.Context, from Source, listed source.File, pre
 		return r.refuseFile(ctx, f, previous, nil, err) // Record the file so that a user can skip it.
 	}
 	defer copied.Close()
-	if slices.Contains(copied.Remarks, paging.UnverifiedRemark) && !r.mayLackRows {
-		r.mayLackRows, r.warnings = true, append(r.warnings, paging.UnverifiedRemark)
-	}
+	r.warnIfUnverified(copied)
 	f.Sum = copied.Sum()
 	if previous.Sum == f.Sum && previous.isDone() {
 		return r.writeState(ctx, func(ctx context.Context, tx pgx.Tx, _ *state) error {
@@ -123,16 +121,29 @@ func (r *run) loadFile(ctx context.Context, from Source, listed source.File, pre
 	case plan.Lines == 0 && r.From.Uses("since"):
 		return nil
 	case !resumes:
-		stale, err := r.listStaleRemarks(ctx, lines, plan)
-		if err != nil {
-			return err
-		}
-		f.State, f.Remarks = "loading", slices.Concat(copied.Remarks, plan.Remarks, stale, r.warnIfOutOfOrder(f, reload))
-		if err := r.registerFile(ctx, f, previous, nil); err != nil {
+		f.State, f.Remarks = "loading", slices.Concat(copied.Remarks, plan.Remarks, r.warnIfOutOfOrder(f, reload))
+		if err := r.beginFile(ctx, f, previous, lines, plan); err != nil {
 			return err
 		}
 	}
 	return r.storeParts(ctx, f, plan, reload)
+}
+
+// warnIfUnverified keeps the run from advancing {{since}} if a download may lack rows.
+func (r *run) warnIfUnverified(copied *source.Copy) {
+	if slices.Contains(copied.Remarks, paging.UnverifiedRemark) && !r.mayLackRows {
+		r.mayLackRows, r.warnings = true, append(r.warnings, paging.UnverifiedRemark)
+	}
+}
+
+// beginFile registers a file that is about to be stored, with remarks on the stored events that its lines have outdated.
+func (r *run) beginFile(ctx context.Context, f, previous file, lines convert.Input, plan *convert.Plan) error {
+	stale, err := r.listStaleRemarks(ctx, lines, plan)
+	if err != nil {
+		return err
+	}
+	f.Remarks = append(f.Remarks, stale...)
+	return r.registerFile(ctx, f, previous, nil)
 }
 
 // fingerprintReading identifies how a file is divided into parts. A load resumes only under the same fingerprint.

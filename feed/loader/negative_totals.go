@@ -113,7 +113,7 @@ func (s *scan) countRowsOfOrders(ctx context.Context, lines []convert.Line, orde
 	f := s.run.Feed
 	column, err := (&tabular.Table{Header: s.shape.Names}).Column(f.To.Events.Order)
 	if err != nil {
-		return nil, nil //nolint:nilerr,nilnil // A formula has no column.
+		return nil, nil //nolint:nilnil // A formula has no column.
 	}
 	var literals []string
 	for _, l := range lines {

@@ -161,9 +161,7 @@ func (b *chainBuilder) extend(ctx context.Context, c *chain) (_ *chain, isEnd bo
 		case err != nil:
 			return nil, false, err
 		case len(next.rows) == 0 || isRepeated:
-			// A source that promises more rows is given time to settle, after which the missing rows fail the run.
-			isDoubtful := isRepeated || c.reported.promisesMore(c.at.page, c.at.offset+len(c.rows))
-			if ends++; ends >= endReads && (!isDoubtful || same >= endReads) {
+			if ends++; c.isEndConfirmed(ends, same, isRepeated) {
 				return c, true, nil
 			}
 		case same >= 2 && b.calm >= calmReads:
@@ -175,7 +173,7 @@ func (b *chainBuilder) extend(ctx context.Context, c *chain) (_ *chain, isEnd bo
 		switch {
 		case err != nil:
 			return nil, false, err
-		case b.isShort(c) && (ends > 0 || c.at.page >= b.watch.last.at.page && len(again.rows) > len(c.rows)):
+		case b.endsWithShortPage(c, again, ends > 0):
 			return c, true, nil
 		case b.compare(c.pageRead, again.pageRead):
 			same++
@@ -191,10 +189,21 @@ func (b *chainBuilder) extend(ctx context.Context, c *chain) (_ *chain, isEnd bo
 	return c, true, nil
 }
 
-// isShort reports whether the chain's last page had room for more rows. Some servers also send short pages in the middle, so the
-// page is the last only if the next page is empty, or if new rows fill the page.
-func (b *chainBuilder) isShort(c *chain) bool {
-	return len(c.rows) < b.pageSize && !c.reported.promisesMore(c.at.page, c.at.offset+len(c.rows))
+// isEndConfirmed reports whether the next page has marked the end often enough. If that page repeats rows, or if the source promises
+// more rows, both pages must also have stayed the same for that many reads.
+func (c *chain) isEndConfirmed(ends, same int, isRepeated bool) bool {
+	return ends >= endReads && (same >= endReads || !isRepeated && !c.promisesMore())
+}
+
+func (p *pageRead) promisesMore() bool {
+	return p.reported.promisesMore(p.at.page, p.at.offset+len(p.rows))
+}
+
+// endsWithShortPage reports whether c ends with the source's last page, which had room for more rows. Some servers also send short
+// pages in the middle, so the next page must mark the end, or new rows must have filled the page when it was read again.
+func (b *chainBuilder) endsWithShortPage(c, again *chain, nextMarksEnd bool) bool {
+	hasGrown := c.at.page >= b.watch.last.at.page && len(again.rows) > len(c.rows)
+	return len(c.rows) < b.pageSize && !c.promisesMore() && (nextMarksEnd || hasGrown)
 }
 
 // spliceAny continues one of the chains with one of the pages. It needs a change of the current page, which shows as several chains.
