@@ -163,14 +163,14 @@ func TestFunnel_warnsIfAnEarlierAttemptHidesCompletions(t *testing.T) {
 func TestReport_warnsOfEventsUnderAnotherSpellingOfAnID(t *testing.T) {
 	t.Parallel()
 	s := newStory(t, func(*experiment.Definition) {})
-	s.importExposures(t, "a", s.now(), "00123", "456", "ab-CD", "ef", "EF", "gh")
+	s.importExposures(t, "a", s.now(), "00123", "456", "ab-CD", "ef", "EF", "gh", "42")
 	s.recordPurchases(s.now(), "EF", "gh", "1230", "stranger")
 	if got := s.readCurrentReport().LookalikeIDs; got != nil {
 		t.Errorf("separate units are taken for other spellings: %+v", got)
 	}
-	s.recordPurchases(s.now(), "123", "000456", "AB-CD", "ab-cd")
+	s.recordPurchases(s.now(), "123", "000456", "AB-CD", "ab-cd", "42.00")
 	s.advanceClock(time.Hour)
-	expectText(t, s.readCurrentReport(), "For 3 units in a sample of 6, some events name an ID that differs")
+	expectText(t, s.readCurrentReport(), "For 4 units in a sample of 7, some events name an ID that differs")
 }
 
 func TestReport_warnsOfTheEventThatLedToTheExposure(t *testing.T) {

@@ -27,11 +27,15 @@ func (e Events) validateVersions() error {
 // time of placing. If the column is the time of placing itself, the line replaces its order's history. A refund and a purchase without an order ID have no versions.
 func (p *eventParser) readChangeTime(row tabular.Row, purchase *client.ImportedEvent) (err error) {
 	fields := row.Fields
-	if p.changedAt.index < 0 || *purchase.ItemsTotal < 0 {
+	if p.changedAt.index < 0 {
 		return nil
 	}
 	isEmpty := cells.IsAbsent(tabular.Trim(fields[p.changedAt.index]))
 	switch order, _ := experiment.AdmitOrder(purchase.OrderID); {
+	case *purchase.ItemsTotal < 0:
+		if !isEmpty && p.at.index >= 0 && fields[p.changedAt.index] != fields[p.at.index] {
+			p.audit.Add("column "+p.changedAt.name, ignored.Reason{Because: "a refund counts at the time in column " + p.at.name}, "")
+		}
 	case order != "" && p.changedAt.index == p.at.index:
 		purchase.ChangedAt = ordertable.RestatedAt()
 	case order != "" && isEmpty:

@@ -28,7 +28,7 @@ func TestImportEvents_readsTheTimeOfChange(t *testing.T) {
 		"a,purchase,1,5.00,7,2026-01-13 00:00,":                 placed + ", changed at 2026-01-13T00:00:00Z; " + first,
 		"a,purchase,1,5.00,7,13/01/2026 00:00,01/02/2026 00:00": placed + ", changed at 2026-02-01T00:00:00Z; " + first,
 		"a,view,1,,,2026-01-13 00:00,soon":                      "a: view at 2026-01-13T00:00:00Z; ",
-		"a,refund,1,5.00,7,2026-01-13 00:00,soon":               "a: purchase of -5.00 EUR at 2026-01-13T00:00:00Z; \nthe first purchase is -5.00 EUR",
+		"a,refund,1,5.00,7,2026-01-13 00:00,2026-01-13 00:00":   "a: purchase of -5.00 EUR at 2026-01-13T00:00:00Z; \nthe first purchase is -5.00 EUR",
 		"a,purchase,1,5.00,,2026-01-13 00:00,2026-02-01 00:00":  placed + "; \nignored 1 value in column changed, because the purchase has no order ID" + first,
 		"a,purchase,1,5.00,7,2026-01-13 00:00,\na,purchase,1,5.00,7,2026-01-13 00:00,2026-02-01 00:00\nb,purchase,1,6.00,7,2026-01-13 00:00,2026-02-02 00:00": placed +
 			", changed at 2026-01-13T00:00:00Z; \n" + placed + ", changed at 2026-02-01T00:00:00Z; \n" +
@@ -41,6 +41,7 @@ func TestImportEvents_readsTheTimeOfChange(t *testing.T) {
 	for lines, want := range map[string]string{
 		"a,view,1,,,2026-01-13,":                          "column at has no time of day",
 		"a,purchase,1,5.00,7,2026-01-13 10:00,2026-02-01": "column changed has no time of day",
+		"a,refund,1,5.00,7,2026-01-13 00:00,soon":         "ignored 1 value in column changed, because a refund counts at the time in column at",
 		"a,purchase,1,5.00,7,2026-01-13,soon":             "changed must be",
 
 		"a,purchase,1,5.00,7,2026-01-13,2026-02-01\na,purchase,2,5.00,7,2026-01-13,2026-02-01": "1 row repeated the order ID and the time of change of an earlier row",

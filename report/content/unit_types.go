@@ -30,6 +30,6 @@ type LookalikeIDs struct {
 }
 
 func (l LookalikeIDs) warning() string {
-	return fmt.Sprintf("For %s in a sample of %s, some events name an ID that differs only in upper and lower case or in leading zeros. These events do not count, "+
+	return fmt.Sprintf("For %s in a sample of %s, some events name an ID that differs only in upper and lower case, in zeros or in a trailing space. These events do not count, "+
 		"because IDs must match exactly. Send or import the events with the IDs of the exposures, or merge the IDs.", words.CountNoun(l.Units, "unit"), words.Count(l.Sample))
 }

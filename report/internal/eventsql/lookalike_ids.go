@@ -29,16 +29,17 @@ WHERE EXISTS (SELECT FROM event WHERE unit_key = spelling.key AND type = ANY ($2
 	AND NOT EXISTS (SELECT FROM alias WHERE unit_key = spelling.key OFFSET 0)`
 )
 
-// listOtherSpellings returns an ID in upper and in lower case. For a number, it returns the number with fewer or a few more leading zeros.
+// listOtherSpellings returns an ID in upper and in lower case, and with a trailing space. For a number, it returns the number with fewer or a few
+// more leading zeros, and with decimal zeros.
 func listOtherSpellings(id string) []string {
 	const maxAddedZeros, minPaddedDigits = 4, 10
 	spellings := []string{strings.ToLower(id), strings.ToUpper(id)}
 	if digits := strings.TrimLeft(id, "0"); digits != "" && strings.Trim(id, "0123456789") == "" {
-		for spellings = nil; len(digits) <= max(len(id)+maxAddedZeros, minPaddedDigits); digits = "0" + digits {
+		for spellings = []string{id + ".0", id + ".00"}; len(digits) <= max(len(id)+maxAddedZeros, minPaddedDigits); digits = "0" + digits {
 			spellings = append(spellings, digits)
 		}
 	}
-	return slices.DeleteFunc(spellings, func(s string) bool { return s == id })
+	return slices.DeleteFunc(append(spellings, id+" "), func(s string) bool { return s == id })
 }
 
 // FindLookalikeIDs counts the units in a sample whose ID has events for e's metrics under another spelling. It returns nil if there are none.

@@ -21,7 +21,7 @@ import (
 
 const (
 	maxAge      = 5 * time.Second
-	readTimeout = 5 * time.Second
+	readTimeout = time.Second // A report waits this long while the primary is unreachable.
 )
 
 // Checker lists the problems of all data sources. It is safe for concurrent use.
