@@ -107,6 +107,7 @@ func TestReport_warnsOfRefundsThatNameAnotherBuyer(t *testing.T) {
 		s.importEvents(s.t, order(users[0], 0, 100), order(users[1], 1, 100), order(users[2], 2, 100), order("other shop", 2, 100))
 		s.advanceClock(time.Hour)
 		s.importEvents(s.t, order(users[0], 0, -10), order("other shop", 2, -10), order("guest", 9, -10))
+		s.importEvents(s.t, order(users[0], 5, 100), order(users[1], 5, 100), order("guest", 5, -10)) // Each customer has an order with this number.
 		expect(0)
 		s.importEvents(s.t, order("guest", 0, -10), order("guest", 0, -20))
 		s.storeRows(order(users[3], 1, -10))

@@ -134,11 +134,12 @@ func send(t *testing.T, req *http.Request, accept ...string) *httptest.ResponseR
 	results := []report.Result{{Treatment: "blue", Steps: []int64{2, 1}, Weighted: &effect.Estimate, WeightedVariance: &effect.Estimate, Comparison: &report.Comparison{
 		Difference: effect, Lift: effect, Adjusted: &report.Adjusted{Difference: effect, Lift: effect, UnitsSaved: 9, ControlReduction: effect.Estimate},
 		Watched:   &report.Watched{Difference: effect.Interval, Lift: effect.Interval},
-		Intervals: &content.Intervals{Difference: effect.Interval, Lift: effect.Interval}, Stratified: &content.Stratified{}, Withheld: content.TooFew,
+		Intervals: &content.Intervals{Difference: effect.Interval, Lift: effect.Interval}, Stratified: &content.Stratified{Omitted: 1}, Withheld: content.TooFew,
 		RobustP: effect.Estimate, Untestable: "u",
 		Earlier: &content.EarlierVerdict{Difference: effect, Lift: effect},
 	}}}
 	full.Metrics = []report.Metric{{
+		CurrenciesDiffer: true, UnevenExclusions: []content.UnevenExclusion{{}},
 		Metric: "m", UnmatchedFilter: "u", Cap: new(1.5), Currency: "EUR", Problem: "p", Answer: "a", Results: results, Unsigned: &content.Unsigned{Share: 0.5, Amount: 9}, DefinedAs: &experiment.Metric{},
 		Others:            []report.InCurrency{{Unsigned: &content.Unsigned{Share: 0.5, Amount: 9}, Currency: "JPY", Cap: new(1.5), Results: results}},
 		FactorsUntestable: "u", Factors: []report.FactorEffect{{Factors: []string{"size"}, Contrasts: []report.LevelContrast{{
@@ -151,6 +152,8 @@ func send(t *testing.T, req *http.Request, accept ...string) *httptest.ResponseR
 	full.Missing = &content.MissingEvents{MissingMonths: missing, Metrics: []string{"m"}, OnlyBaseline: true, SplitOrders: &content.SplitOrders{Months: missing.Months}}
 	full.MissingHistory, full.OtherUnitTypes, full.Method.IsAdjusted, full.Method.TunedUnits = &missing, []content.OtherUnitType{{}}, true, 5000
 	full.SuspectedDuplicates = []content.SuspectedDuplicates{{Events: 1, OtherBuyer: 1, Undiscounted: 1, Overruled: 1, Refunded: 1}}
+	full.SourceWarnings, full.OrderProblems, full.EarlyEvents, full.RetriedFunnels = []string{"w"}, []string{"p"}, []string{"e"}, []string{"f"}
+	full.LookalikeIDs, full.StrayRefunds, full.SRM.EarlierDay = &content.LookalikeIDs{}, 1, "2026-01-31"
 	full.LateHistory = &content.LateHistory{Unadjusted: []string{"m"}, Baselines: []string{"m"}}
 	full.IgnoredCorrections, full.DoubtfulConditions = []content.IgnoredCorrection{{}}, []content.DoubtfulCondition{{Example: "t"}}
 	full.Analyses = []content.Analysis{{Look: 1, Waiting: true, Metrics: full.Metrics}}

@@ -17,7 +17,8 @@ import (
 const sampledRefundPages = `20000`
 
 // CountStrayRefunds counts the counted orders that have a refund since a time under another user's ID, if that ID has no such order.
-// A refund reaches its order through its unit, and the report's other queries never read the events of a guest's ID.
+// A refund reaches its order through its unit, and the report's other queries never read the events of a guest's ID. An order ID
+// that several buyers have identifies no order.
 func (s Scope) CountStrayRefunds(ctx context.Context, e experiment.Experiment, since time.Time) (int64, error) {
 	if !slices.Contains(listEventTypes(e), experiment.EventPurchase) {
 		return 0, nil
@@ -39,9 +40,11 @@ WITH stray AS MATERIALIZED (
 		SELECT 1 FROM `+q.eventTableSQL(experiment.EventPurchase)+` own
 		WHERE own.unit_key = e.unit_key AND own.order_id = e.order_id AND own.type = 'purchase' AND own.items_total >= 0)
 )
-SELECT count(DISTINCT total.order_id) AS orders
-FROM (`+orders+`) total JOIN stray ON stray.order_id = total.order_id AND stray.person <> total.unit_key
-WHERE EXISTS (SELECT 1 FROM stray) AND total.items_total > 0 AND NOT total.late AND total.occurred_at >= total.exposed + `+q.Arg(-s.tolerance, "interval"))
+SELECT count(*) AS orders FROM (
+	SELECT total.order_id FROM (`+orders+`) total JOIN stray ON stray.order_id = total.order_id
+	WHERE EXISTS (SELECT 1 FROM stray) AND total.items_total > 0 AND NOT total.late AND total.occurred_at >= total.exposed + `+q.Arg(-s.tolerance, "interval")+`
+	GROUP BY total.order_id HAVING count(DISTINCT total.unit_key) = 1 AND bool_or(stray.person <> total.unit_key)
+) refunded`)
 	return row.Orders, err
 }
 

@@ -588,7 +588,7 @@ LEFT JOIN (
             LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
             WHERE a.run_id = $1) s) a
         WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
-      WHERE e.type = $15::text AND e.occurred_at >= a.exposed + $16::interval) seen WHERE NOT late AND occurred_at >= exposed + $17::interval) attempt ON attempt.unit_key = done.unit_key AND attempt.occurred_at < done.entered
+      WHERE e.type = $15::text AND e.occurred_at >= a.exposed + $16::interval) seen WHERE NOT late AND occurred_at >= exposed + $17::interval) attempt ON attempt.unit_key = done.unit_key AND attempt.occurred_at <= done.entered
   WHERE done.step = 3
   GROUP BY done.unit_key, done.entered
     HAVING min(attempt.occurred_at) + $2::interval <= done.entered AND max(attempt.occurred_at) + $2::interval > done.entered

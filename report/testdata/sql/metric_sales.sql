@@ -325,20 +325,22 @@ WITH stray AS MATERIALIZED (
     SELECT 1 FROM event own
     WHERE own.unit_key = e.unit_key AND own.order_id = e.order_id AND own.type = 'purchase' AND own.items_total >= 0)
 )
-SELECT count(DISTINCT total.order_id) AS orders
-FROM (
-  SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.order_id, e.items_total
-  FROM event e JOIN (
-    SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
-      greatest(a.exposed_at, a.assigned_at) AS exposed
-    FROM (SELECT *, unit_key AS id FROM (
-        SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
-        FROM assignment a
-        LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
-        WHERE a.run_id = $1) s) a
-    WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
-  WHERE e.type = 'purchase') total JOIN stray ON stray.order_id = total.order_id AND stray.person <> total.unit_key
-WHERE EXISTS (SELECT 1 FROM stray) AND total.items_total > 0 AND NOT total.late AND total.occurred_at >= total.exposed + $3::interval;
+SELECT count(*) AS orders FROM (
+  SELECT total.order_id FROM (
+    SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.order_id, e.items_total
+    FROM event e JOIN (
+      SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
+        greatest(a.exposed_at, a.assigned_at) AS exposed
+      FROM (SELECT *, unit_key AS id FROM (
+          SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
+          FROM assignment a
+          LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
+          WHERE a.run_id = $1) s) a
+      WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
+    WHERE e.type = 'purchase') total JOIN stray ON stray.order_id = total.order_id
+  WHERE EXISTS (SELECT 1 FROM stray) AND total.items_total > 0 AND NOT total.late AND total.occurred_at >= total.exposed + $3::interval
+  GROUP BY total.order_id HAVING count(DISTINCT total.unit_key) = 1 AND bool_or(stray.person <> total.unit_key)
+) refunded;
 
 -- $2 = 999.999ms, $3 = 999.999ms, $4 = -1m0s
 SELECT DISTINCT problem FROM (
