@@ -1,7 +1,6 @@
 package report_test
 
 import (
-	"context"
 	"slices"
 	"testing"
 	"time"
@@ -127,8 +126,11 @@ func TestReport_warnsOfEventsFromBothSQLAndHTTP(t *testing.T) {
 	s := newStory(t, func(*experiment.Definition) {})
 	s.runStore(t)
 	users := s.exposeNewUnits("a", 2)
-	send := func(ctx context.Context) []content.SuspectedDuplicates {
-		at := s.now()
+	send := func(isFromSQL bool) []content.SuspectedDuplicates {
+		ctx, at := t.Context(), s.now()
+		if isFromSQL {
+			ctx = lostwrites.WithSQLOrigin(ctx)
+		}
 		events := []experiment.Event{newOrder(users[0], "7", at, 100), newOrder(users[0], "7", at, -10), purchase(users[1], at, 100, "EUR")}
 		for i := range events {
 			events[i].ID = experiment.EventID(uuid.New())
@@ -137,10 +139,10 @@ func TestReport_warnsOfEventsFromBothSQLAndHTTP(t *testing.T) {
 		s.advanceClock(time.Minute)
 		return s.readCurrentReport().SuspectedDuplicates
 	}
-	if got := slices.Concat(send(lostwrites.WithSQLOrigin(t.Context())), send(lostwrites.WithSQLOrigin(t.Context()))); got != nil {
+	if got := slices.Concat(send(true), send(true)); got != nil {
 		t.Errorf("the events of one source are suspected: %+v", got)
 	}
-	if got, want := send(t.Context()), []content.SuspectedDuplicates{{Event: "purchase", Events: 1, Refunded: 1, Units: 2}}; !slices.Equal(got, want) {
+	if got, want := send(false), []content.SuspectedDuplicates{{Event: "purchase", Events: 1, Refunded: 1, Units: 2}}; !slices.Equal(got, want) {
 		t.Errorf("the suspected duplicates are %+v, want %+v", got, want)
 	}
 }

@@ -46,8 +46,13 @@ func TestImport_notesRowsThatReturnWithAnotherTime(t *testing.T) {
 		row  experiment.Event
 		want string
 	}{
-		{version(0, time.Hour), ""}, {version(0, 0), ""}, {version(-time.Hour, -time.Hour), "keeps the time of placing of its last version"},
-		{refund(24*time.Hour, -10), ""}, {refund(24*time.Hour, -10), ""}, {refund(48*time.Hour, -20), ""}, {refund(23*time.Hour, -10), "both refunds are subtracted"},
+		{version(0, time.Hour), ""},
+		{version(0, 0), ""},
+		{version(-time.Hour, -time.Hour), "keeps the time of placing of its last version"},
+		{refund(24*time.Hour, -10), ""},
+		{refund(24*time.Hour, -10), ""},
+		{refund(48*time.Hour, -20), ""},
+		{refund(23*time.Hour, -10), "both refunds are subtracted"},
 	} {
 		s.advanceClock(time.Minute)
 		if got := s.loadRows(step.row); !strings.Contains(got, step.want) || step.want == "" && got != "" {
@@ -93,8 +98,13 @@ func TestImport_notesRowsThatReturnWithOtherAmounts(t *testing.T) {
 		total int64
 		want  string
 	}{
-		{at, 100, ""}, {at, 100, ""}, {at.Add(time.Second), 200, ""}, {at, 10000, "but other amounts or another value"}, {at, 10000, ""},
-		{time.Time{}, 10, ""}, {time.Time{}, 35, "earlier file without times"},
+		{at, 100, ""},
+		{at, 100, ""},
+		{at.Add(time.Second), 200, ""},
+		{at, 10000, "but other amounts or another value"},
+		{at, 10000, ""},
+		{time.Time{}, 10, ""},
+		{time.Time{}, 35, "earlier file without times"},
 	} {
 		if got := load(step.at, step.total); !strings.Contains(got, step.want) || step.want == "" && got != "" {
 			t.Errorf("load %d has the notes %q, want %q", i, got, step.want)

@@ -138,7 +138,7 @@ func (r *Reporter) estimateDataStart(ctx context.Context, run experiment.Run) ti
 
 // describeSourceProblems returns one warning for each kind among the problems.
 func describeSourceProblems(problems []sourcehealth.Problem) (warnings []string) {
-	rows := map[sourcehealth.Kind]int64{}
+	rows := make(map[sourcehealth.Kind]int64)
 	for _, p := range problems {
 		rows[p.Kind] += p.Rows
 	}

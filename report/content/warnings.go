@@ -24,16 +24,7 @@ func Warn(r Report) []string {
 	out = slices.Concat(out, r.UncountedEventWarnings(), r.currencyWarnings())
 	var unsigned, outOfRange []string
 	for _, m := range r.Metrics {
-		if m.UnmatchedFilter != "" {
-			out = append(out, m.unmatchedFilterWarning())
-		}
-		if m.DefinedAs != nil && dividesCountByItself(*m.DefinedAs) {
-			out = append(out, "The metric "+m.Metric+" is always 1, because its filter also applies to its denominator. To divide by all events, set per_filter to true.")
-		}
-		for _, u := range m.UnevenExclusions {
-			out = append(out, u.warning(m.Metric))
-		}
-		out, unsigned = append(out, m.capWarnings()...), append(unsigned, m.unsignedParts()...)
+		out, unsigned = append(out, m.warnings()...), append(unsigned, m.unsignedParts()...)
 		if n := m.LeftOut.OutOfRange; n > 0 {
 			outOfRange = append(outOfRange, m.Metric+" excludes "+words.CountNoun(n, "event")+" with out-of-range numbers")
 		}
@@ -68,6 +59,20 @@ func Warn(r Report) []string {
 		out = append(out, warning)
 	}
 	return slices.Concat(out, r.Checks.warnings(), r.SourceWarnings)
+}
+
+// warnings returns the warnings about the definition of m and about the events that m excludes.
+func (m Metric) warnings() (out []string) {
+	if m.UnmatchedFilter != "" {
+		out = append(out, m.unmatchedFilterWarning())
+	}
+	if m.DefinedAs != nil && dividesCountByItself(*m.DefinedAs) {
+		out = append(out, "The metric "+m.Metric+" is always 1, because its filter also applies to its denominator. To divide by all events, set per_filter to true.")
+	}
+	for _, u := range m.UnevenExclusions {
+		out = append(out, u.warning(m.Metric))
+	}
+	return append(out, m.capWarnings()...)
 }
 
 // capWarnings returns a warning if the cap of m limits over a third of the units that have a value, in any currency. Such a cap does not

@@ -35,7 +35,7 @@ func (m EarlierMismatch) ApplyTo(s *content.SRM) {
 func FindEarlierMismatch(ctx context.Context, s DailyCounter, e experiment.Experiment, weights []Weight, first, end time.Time) (m EarlierMismatch, err error) {
 	const day, maxPeriods = 24 * time.Hour, 366
 	var starts []time.Time
-	step := (end.Sub(first)/day/maxPeriods + 1) * day
+	step := (end.Sub(first) / maxPeriods).Truncate(day) + day
 	for at := first.Truncate(day).Add(step); at.Before(end) && len(starts) < maxPeriods; at = at.Add(step) {
 		starts = append(starts, at)
 	}

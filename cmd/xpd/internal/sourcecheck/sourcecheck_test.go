@@ -33,7 +33,9 @@ func TestChecker_followsAFeed(t *testing.T) {
 	runner := loader.New(loader.Options{
 		Store: store, Rows: apitest.Serve(t, pool).Store.Feeding(), Here: func() bool { return true }, Tick: 10 * time.Millisecond,
 		Logger: logger, Registry: prometheus.NewRegistry(),
-		Connect: func(ctx context.Context, _ string) (*pgx.Conn, error) { return pgx.ConnectConfig(ctx, pool.Config().ConnConfig) },
+		Connect: func(ctx context.Context, _ string) (*pgx.Conn, error) {
+			return pgx.ConnectConfig(ctx, pool.Config().ConnConfig)
+		},
 		Open: func(o source.Options) (loader.Source, error) {
 			o.Dir, o.Patience, o.Keys = dir, time.Minute, func(string) string { return "" }
 			return source.Open(o)
