@@ -220,3 +220,23 @@ func TestReport_warnsOfExclusionsInOneTreatment(t *testing.T) {
 	s.advanceClock(time.Hour)
 	expectText(t, s.readCurrentReport(), "rounds excludes far more events without a value in b", "rounds excludes far more events before the exposure in a")
 }
+
+func TestReport_warnsOfWindowsAfterTheLastEvent(t *testing.T) {
+	t.Parallel()
+	s := newStory(t, func(d *experiment.Definition) { d.Metrics[0].Window = &experiment.Window{FromHours: 24, ToHours: 48} })
+	var earlier []string
+	addDay := func(hasEvents bool) []string {
+		if hasEvents {
+			s.recordPurchases(s.now().Add(time.Hour), earlier[:len(earlier)/2]...)
+		}
+		earlier = s.exposeNewUnits("a", 30)
+		s.advanceClock(24 * time.Hour)
+		return s.readCurrentReport().WindowsWithoutData
+	}
+	if got := slices.Concat(addDay(false), addDay(true), addDay(true), addDay(true)); got != nil {
+		t.Errorf("while the events continue, the windows of %q lack data", got)
+	}
+	addDay(false)
+	addDay(false)
+	expectText(t, s.readCurrentReport(), "The metric bought counts units whose window began after the last event")
+}

@@ -45,6 +45,10 @@ type Report struct {
 	EarlyEvents []string `json:"early_events,omitempty"`
 	// The keys of the funnels whose window hides more completed later attempts in one treatment than in another.
 	RetriedFunnels []string `json:"retried_funnels,omitempty"`
+	// The share of the units that are merged with another ID depends on the treatment.
+	UnevenMerges bool `json:"uneven_merges,omitempty"`
+	// The keys of the metrics that count units whose window began after the last event of the metric's type.
+	WindowsWithoutData []string `json:"windows_without_data,omitempty"`
 	// Set in a holdout report, whose two groups appear as treatments and whose time range appears as the run.
 	Domain      string           `json:"domain,omitempty"`
 	State       experiment.State `json:"state"`

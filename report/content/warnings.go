@@ -166,5 +166,13 @@ func (r Report) UncountedEventWarnings() (warnings []string) {
 		warnings = append(warnings, "Some units complete the funnel "+key+" only in a later attempt, and their share depends on the treatment. These units do not count, "+
 			"because the window starts at a unit's first attempt, so a treatment that causes earlier attempts looks worse. Compare the funnel without a window too.")
 	}
+	for _, key := range r.WindowsWithoutData {
+		warnings = append(warnings, "The metric "+key+" counts units whose window began after the last event of its type, so its values are too low. "+
+			"Check whether the events still arrive. For a past experiment, select a date range that ends with the events.")
+	}
+	if r.UnevenMerges {
+		warnings = append(warnings, "The share of the units that sign in depends on the treatment. An account's events, such as purchases on another device, count "+
+			"only after its visitor's ID is merged, so a treatment with more sign-ins can lead without causing those events. Compare a metric that needs no account.")
+	}
 	return append(warnings, r.orderWarnings()...)
 }

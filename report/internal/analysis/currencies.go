@@ -29,15 +29,18 @@ func currencies(m experiment.Metric, rows []SumsRow) []string {
 }
 
 // hasUnevenCurrencies reports whether the share of the buyers who pay in the main currency depends on the treatment.
-func hasUnevenCurrencies(m content.Metric) bool {
-	main, others := make([]float64, len(m.Results)), make([]float64, len(m.Results))
-	for i, r := range m.Results {
-		main[i] = float64(r.Converted)
-		for _, in := range m.Others {
-			others[i] += float64(in.Results[i].Converted)
+func hasUnevenCurrencies(m experiment.Metric, rows []SumsRow) bool {
+	all := currencies(m, rows)
+	var shares []CellShare
+	for _, r := range rows {
+		switch i := slices.Index(all, r.CurrencyCode()); {
+		case i == 0:
+			shares = append(shares, CellShare{r.Treatment, r.Converted, 0})
+		case i > 0:
+			shares = append(shares, CellShare{r.Treatment, r.Converted, r.Converted})
 		}
 	}
-	return AreSharesUneven(others, main)
+	return AreSharesUneven(shares)
 }
 
 // setMainCurrency makes a currency the main currency of m, if m has results in that currency.

@@ -31,7 +31,7 @@ func (d *Design) Evaluate(r *content.Report, archivedPValues []stats.Number) (er
 		if err := d.addChanceToBeat(m); err != nil {
 			return err
 		}
-		r.Metrics[i].Answer, r.Metrics[i].CurrenciesDiffer = r.Verdict(m), hasUnevenCurrencies(m)
+		r.Metrics[i].Answer = r.Verdict(m)
 		if err := d.addFactorEffects(&r.Metrics[i]); err != nil {
 			return err
 		}

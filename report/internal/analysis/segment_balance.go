@@ -1,6 +1,7 @@
 package analysis
 
 import (
+	"maps"
 	"math"
 	"slices"
 
@@ -58,10 +59,26 @@ func hasUnevenConflicts(treatments []experiment.Treatment, counts []Count) bool 
 	return canMatter && testIndependence([][]float64{kept, excluded}) < unevenLevel
 }
 
-// AreSharesUneven reports whether the share of some units depends on the treatment. The slices have a count for each treatment.
-func AreSharesUneven(some, others []float64) bool {
-	const minUnits = 20 // The test is unreliable with fewer units.
-	return floats.Sum(some) >= minUnits && testIndependence([][]float64{some, others}) < unevenLevel
+// CellShare counts some units of a cell, and those of them that have a trait.
+type CellShare struct {
+	Cell            int16
+	Units, Matching int64
+}
+
+// AreSharesUneven reports whether the share of the matching units depends on the treatment within the strata. A cell may occur several times.
+func AreSharesUneven(shares []CellShare) bool {
+	const minUnits = 20 // The test is unreliable for a stratum with fewer matching units.
+	byStratum := map[int16][][]float64{}
+	for _, s := range shares {
+		stratum, treatment := s.Cell/CellsPerStratum, s.Cell%CellsPerStratum
+		if byStratum[stratum] == nil {
+			byStratum[stratum] = [][]float64{make([]float64, CellsPerStratum), make([]float64, CellsPerStratum)}
+		}
+		byStratum[stratum][0][treatment] += float64(s.Matching)
+		byStratum[stratum][1][treatment] += float64(s.Units - s.Matching)
+	}
+	tables := slices.DeleteFunc(slices.Collect(maps.Values(byStratum)), func(table [][]float64) bool { return floats.Sum(table[0]) < minUnits })
+	return testIndependence(tables...) < unevenLevel
 }
 
 // testIndependence returns the p-value of Pearson's chi-square test for the contingency tables of independent samples.

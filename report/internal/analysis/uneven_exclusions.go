@@ -5,6 +5,11 @@ import (
 	"github.com/xpd-platform/xpd/report/content"
 )
 
+// describeEvents sets the fields of out that say which events its results omit.
+func describeEvents(out *content.Metric, m experiment.Metric, rows []SumsRow, arms []Arm) {
+	out.LeftOut, out.UnevenExclusions, out.CurrenciesDiffer = excludedEvents(m.Kind.Traits(), rows), findUnevenExclusions(m, rows, arms), hasUnevenCurrencies(m, rows)
+}
+
 // findUnevenExclusions returns the reasons for which m excludes events of mostly one treatment, which points to a fault in that treatment's
 // tracking. A unit's events are correlated, so the counts allow no test, and the limits are wide instead.
 func findUnevenExclusions(m experiment.Metric, rows []SumsRow, arms []Arm) (found []content.UnevenExclusion) {

@@ -21,38 +21,30 @@ type Uncounted struct {
 	OrderProblems       []string                      `json:"order_problems,omitempty"`
 	EarlyEvents         []string                      `json:"early_events,omitempty"`
 	RetriedFunnels      []string                      `json:"retried_funnels,omitempty"`
+	UnevenMerges        bool                          `json:"uneven_merges,omitempty"`
+	WindowsWithoutData  []string                      `json:"windows_without_data,omitempty"`
 }
 
 // FindUncounted examines the events for the metrics of e.
 func (s Scope) FindUncounted(ctx context.Context, e experiment.Experiment, firstExposure time.Time) (u Uncounted, err error) {
-	if u.LateHistory, err = s.FindLateHistory(ctx, e); err != nil {
-		return u, err
+	for _, check := range []func(){
+		func() { u.LateHistory, err = s.FindLateHistory(ctx, e) },
+		func() { u.IgnoredCorrections, err = s.FindIgnoredCorrections(ctx, e) },
+		func() { u.DoubtfulConditions, err = s.FindDoubtfulConditions(ctx, e) },
+		func() { u.SuspectedDuplicates, err = s.FindSuspectedDuplicates(ctx, e, firstExposure) },
+		func() { u.StrayRefunds, err = s.CountStrayRefunds(ctx, e, firstExposure) },
+		func() { u.EarlyEvents, err = s.FindEarlyEvents(ctx, e) },
+		func() { u.OrderProblems, err = s.FindOrderProblems(ctx, e) },
+		func() { u.RetriedFunnels, err = s.FindRetriedFunnels(ctx, e) },
+		func() { u.UnevenMerges, err = s.HasUnevenMerges(ctx, e) },
+		func() { u.WindowsWithoutData, err = s.FindWindowsWithoutData(ctx, e) },
+		func() { u.LookalikeIDs, err = s.FindLookalikeIDs(ctx, e, firstExposure) },
+		func() { u.OtherUnitTypes, err = s.FindOtherUnitTypes(ctx, e, firstExposure) },
+	} {
+		if check(); err != nil {
+			break
+		}
 	}
-	if u.IgnoredCorrections, err = s.FindIgnoredCorrections(ctx, e); err != nil {
-		return u, err
-	}
-	if u.DoubtfulConditions, err = s.FindDoubtfulConditions(ctx, e); err != nil {
-		return u, err
-	}
-	if u.SuspectedDuplicates, err = s.FindSuspectedDuplicates(ctx, e, firstExposure); err != nil {
-		return u, err
-	}
-	if u.StrayRefunds, err = s.CountStrayRefunds(ctx, e, firstExposure); err != nil {
-		return u, err
-	}
-	if u.EarlyEvents, err = s.FindEarlyEvents(ctx, e); err != nil {
-		return u, err
-	}
-	if u.OrderProblems, err = s.FindOrderProblems(ctx, e); err != nil {
-		return u, err
-	}
-	if u.RetriedFunnels, err = s.FindRetriedFunnels(ctx, e); err != nil {
-		return u, err
-	}
-	if u.LookalikeIDs, err = s.FindLookalikeIDs(ctx, e, firstExposure); err != nil {
-		return u, err
-	}
-	u.OtherUnitTypes, err = s.FindOtherUnitTypes(ctx, e, firstExposure)
 	return u, err
 }
 
@@ -60,5 +52,5 @@ func (s Scope) FindUncounted(ctx context.Context, e experiment.Experiment, first
 func (u Uncounted) CopyTo(r *content.Report) {
 	r.LateHistory, r.IgnoredCorrections, r.DoubtfulConditions, r.OtherUnitTypes = u.LateHistory, u.IgnoredCorrections, u.DoubtfulConditions, u.OtherUnitTypes
 	r.SuspectedDuplicates, r.StrayRefunds, r.OrderProblems, r.RetriedFunnels = u.SuspectedDuplicates, u.StrayRefunds, u.OrderProblems, u.RetriedFunnels
-	r.LookalikeIDs, r.EarlyEvents = u.LookalikeIDs, u.EarlyEvents
+	r.LookalikeIDs, r.EarlyEvents, r.UnevenMerges, r.WindowsWithoutData = u.LookalikeIDs, u.EarlyEvents, u.UnevenMerges, u.WindowsWithoutData
 }

@@ -475,8 +475,8 @@ FROM (SELECT DISTINCT (CASE WHEN e.properties ->> $4::text IS NOT NULL THEN (CAS
     WHERE e.type = 'purchase') e WHERE NOT late AND occurred_at >= exposed + $6::interval) listed;
 
 -- $2 = 1h0m0s, $3 = rounds, $4 = -336h0m0s, $5 = -1m0s, $6 = rounds, $7 = -336h0m0s, $8 = -1m0s, $11 = 5m0s, $12 = 999.999ms, $13 = 5m0s, $14 = -1m0s, $15 = rounds, $16 = -336h0m0s, $17 = -1m0s
-SELECT count(*) AS units, count(retry.unit_key) AS retried
-FROM (SELECT a.unit_key, a.treatment FROM (
+SELECT unit.cell, count(*) AS units, count(retry.unit_key) AS matching
+FROM (SELECT a.unit_key, (a.treatment)::smallint AS cell FROM (
     SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
     FROM assignment a
     LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
@@ -593,4 +593,4 @@ LEFT JOIN (
   GROUP BY done.unit_key, done.entered
     HAVING min(attempt.occurred_at) + $2::interval <= done.entered AND max(attempt.occurred_at) + $2::interval > done.entered
 ) retry ON retry.unit_key = unit.unit_key
-GROUP BY unit.treatment;
+GROUP BY unit.cell;

@@ -155,3 +155,17 @@ FROM (
       GROUP BY unit_key, treatment, period, currency) unit) unit
 ) unit
 GROUP BY period, treatment, currency, is_capped;
+
+-- $2 = rounds, $3 = 12h0m0s, $4 = 36h0m0s
+WITH unit AS MATERIALIZED (
+  SELECT exposed_at, e.* FROM (SELECT unit_key FROM (SELECT unit_key, run_id FROM exposure ORDER BY unit_key, run_id LIMIT 100000) low WHERE run_id = $1 LIMIT 1000) unit_sample
+  CROSS JOIN LATERAL (SELECT exposed_at FROM exposure WHERE unit_key = unit_sample.unit_key AND run_id = $1 OFFSET 0) x
+  CROSS JOIN LATERAL (
+    SELECT max(occurred_at) AS latest, bool_or(occurred_at >= exposed_at + $3::interval AND occurred_at < exposed_at + $4::interval) IS TRUE AS converted
+    FROM event WHERE occurred_at BETWEEN exposed_at AND $5 AND type = $2 AND unit_key = ANY (
+        ARRAY(SELECT other.unit_key FROM alias own JOIN alias other USING (person) WHERE own.unit_key = unit_sample.unit_key) || unit_sample.unit_key)
+  ) e
+)
+SELECT coalesce(avg(converted::integer) FILTER (WHERE exposed_at + $4::interval <= ended), 0)::float8
+  * count(*) FILTER (WHERE exposed_at + $3::interval > ended AND exposed_at + $4::interval <= $5) AS units
+FROM unit, (SELECT max(latest) AS ended FROM unit) data;

@@ -1,0 +1,87 @@
+package eventsql
+
+import (
+	"context"
+	"strconv"
+
+	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/report/internal/analysis"
+)
+
+// The checks in this file test whether a treatment changes which of its units' events a metric can count.
+
+// FindRetriedFunnels returns the keys of the funnels whose window treats the groups unevenly. The window starts at a unit's first attempt.
+// A treatment that only causes an earlier attempt therefore loses the units that complete a later attempt in time.
+func (s Scope) FindRetriedFunnels(ctx context.Context, e experiment.Experiment) (keys []string, err error) {
+	s.breakdown, s.segment = nil, 0
+	for _, m := range analysis.MetricsOf(e) {
+		if !m.Kind.Traits().Steps || m.Window == nil {
+			continue
+		}
+		exposed, err := s.countExposed(ctx)
+		if err != nil {
+			return nil, err
+		}
+		retried, err := s.sample(exposed, checkedUnits).countRetries(ctx, m)
+		if err != nil {
+			return nil, err
+		} else if analysis.AreSharesUneven(retried) {
+			keys = append(keys, m.Key)
+		}
+	}
+	return keys, nil
+}
+
+// countRetries counts the units that completed the funnel m only within the window of a later first step.
+func (s Scope) countRetries(ctx context.Context, m experiment.Metric) ([]analysis.CellShare, error) {
+	q, unlimited := s.query(), m
+	unlimited.Window = nil
+	plusWindow := ` + ` + q.Arg(analysis.Hours(m.Window.ToHours), "interval")
+	return collect[analysis.CellShare](ctx, q, "count the units that completed a later attempt of a funnel", `
+SELECT unit.cell, count(*) AS units, count(retry.unit_key) AS matching
+FROM (SELECT a.unit_key, (`+cellSQL(q, s.strata, "a")+`)::smallint AS cell `+fromExposedSQL(q, s)+`) unit
+LEFT JOIN (
+	SELECT done.unit_key FROM (`+stepsSQL(q, s, unlimited)+`) done
+	JOIN (`+stepEventsSQL(q, s, s.stepFilter(m, 0))+`) attempt ON attempt.unit_key = done.unit_key AND attempt.occurred_at <= done.entered
+	WHERE done.step = `+strconv.Itoa(len(analysis.StepsOf(m)))+`
+	GROUP BY done.unit_key, done.entered
+	HAVING min(attempt.occurred_at)`+plusWindow+` <= done.entered AND max(attempt.occurred_at)`+plusWindow+` > done.entered
+) retry ON retry.unit_key = unit.unit_key
+GROUP BY unit.cell`)
+}
+
+// HasUnevenMerges reports whether a treatment changes how many units are merged with another ID. An account's events reach a visitor only
+// through the merge, so more sign-ins also reveal events that the treatment has not caused. If a conversion causes the sign-in, as at a
+// checkout, the units without an event of the first metric do not differ, and the result is false.
+func (s Scope) HasUnevenMerges(ctx context.Context, e experiment.Experiment) (bool, error) {
+	if !s.Aliased {
+		return false, nil
+	}
+	exposed, err := s.countExposed(ctx)
+	if err != nil {
+		return false, err
+	}
+	s = s.sample(exposed, checkedUnits)
+	s.breakdown, s.segment = nil, 0
+	q, c := s.query(), eventFilter{event: analysis.MetricsOf(e)[0].Event, from: -s.tolerance}
+	type group struct {
+		analysis.CellShare
+
+		HasEvent bool
+	}
+	groups, err := collect[group](ctx, q, "count the merged units", `
+SELECT unit.cell, active.unit_key IS NOT NULL AS has_event, count(*) AS units, count(m.person) AS matching
+FROM (SELECT a.unit_key, (`+cellSQL(q, s.strata, "a")+`)::smallint AS cell `+fromExposedSQL(q, s)+`) unit
+LEFT JOIN alias m ON m.unit_key = unit.unit_key
+LEFT JOIN (
+	SELECT DISTINCT unit_key FROM (`+exposedEventsSQL(q, s, c, ``)+`) seen WHERE NOT late AND occurred_at >= exposed + `+q.Arg(c.from, "interval")+`
+) active ON active.unit_key = unit.unit_key
+GROUP BY 1, 2`)
+	var all, inactive []analysis.CellShare
+	for _, g := range groups {
+		if all = append(all, g.CellShare); !g.HasEvent {
+			inactive = append(inactive, g.CellShare)
+		}
+	}
+	return analysis.AreSharesUneven(all) && analysis.AreSharesUneven(inactive), err
+}

@@ -1,0 +1,49 @@
+package report_test
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/xpd-platform/xpd/experiment"
+)
+
+func TestReport_warnsIfATreatmentCausesSignIns(t *testing.T) {
+	t.Parallel()
+	runOnBothEngines(t, func(*experiment.Definition) {}, func(s *story) {
+		s.runStore(s.t)
+		a, b := s.exposeNewUnits("a", 100), s.exposeNewUnits("b", 100)
+		signIn := func(ids []string) {
+			for _, id := range ids {
+				s.mergeIdentities(s.t, id, "account of "+id)
+			}
+			s.advanceClock(time.Hour)
+		}
+		buyers := slices.Concat(a[:5], b[:40])
+		s.recordPurchases(s.now(), buyers...)
+		if signIn(buyers); s.readCurrentReport().UnevenMerges {
+			s.t.Error("sign-ins at the checkout get a warning")
+		}
+		signIn(b[40:65])
+		expectText(s.t, s.readCurrentReport(), "The share of the units that sign in depends on the treatment")
+	})
+}
+
+// The second period has other weights, and more buyers in another currency in both treatments.
+func TestReport_comparesCurrenciesWithinPeriods(t *testing.T) {
+	t.Parallel()
+	s := newStory(t, func(d *experiment.Definition) { d.Metrics = salesMetrics() })
+	for _, period := range []struct{ a, b, dollarsOneIn int }{{450, 50, 10}, {50, 450, 2}} {
+		s.revise(func(d *experiment.Definition) { d.Treatments[0].Weight, d.Treatments[1].Weight = period.a, period.b })
+		s.advanceClock(time.Hour)
+		var events []experiment.Event
+		for i, id := range slices.Concat(s.exposeNewUnits("a", period.a), s.exposeNewUnits("b", period.b)) {
+			events = append(events, purchase(id, s.now(), int64(1000+i%7), map[bool]string{true: "USD", false: "EUR"}[i%period.dollarsOneIn == 0]))
+		}
+		s.importEvents(t, events...)
+		s.advanceClock(time.Hour)
+	}
+	if r := s.readCurrentReport(); len(r.Warnings) > 0 {
+		t.Errorf("equal treatments have the warnings %q", r.Warnings)
+	}
+}
