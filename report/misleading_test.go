@@ -122,7 +122,7 @@ func TestReport_warnsOfOrderProblems(t *testing.T) {
 	t.Parallel()
 	runOnBothEngines(t, func(*experiment.Definition) {}, func(s *story) {
 		user, at := s.exposeNewUnits("a", 1)[0], s.now()
-		s.importEvents(s.t, newOrder(user, "corrected", at, 100))
+		s.importEvents(s.t, newOrder(user, "corrected", at, 100), purchase(user, at, 8, "EUR"), purchase(user, at, 9, "EUR"))
 		s.advanceClock(time.Minute)
 		s.importEvents(s.t, newOrder(user, "corrected", at, 60), newOrder(user, "refunded", at, 100), newOrder(user, "refunded", at, -10))
 		if got := s.readCurrentReport().OrderProblems; got != nil {
@@ -131,9 +131,9 @@ func TestReport_warnsOfOrderProblems(t *testing.T) {
 		s.importEvents(s.t, newOrder(user, "itemized", at, 100), newOrder(user, "itemized", at, 5))
 		voucher := purchase(user, at, 20, "EUR")
 		voucher.Discounts = new(int64(50))
-		s.importEvents(s.t, voucher, newOrder(user, "refunded", at, -10))
+		s.importEvents(s.t, voucher, newOrder(user, "refunded", at, -10), purchase(user, at, 70, "EUR"), purchase(user, at, 70, "EUR"))
 		s.advanceClock(time.Minute)
-		expectText(s.t, s.readCurrentReport(), "If these events are line items", "discounts above their total", "equal refunds with one timestamp")
+		expectText(s.t, s.readCurrentReport(), "If these events are line items", "discounts above their total", "equal refunds with one timestamp", "equal purchases")
 	})
 }
 
@@ -192,35 +192,6 @@ func TestReport_warnsOfTheEventThatLedToTheExposure(t *testing.T) {
 	}
 }
 
-func TestReport_warnsOfExclusionsInOneTreatment(t *testing.T) {
-	t.Parallel()
-	s := newStory(t, func(d *experiment.Definition) {
-		d.Metrics = append(d.Metrics, experiment.Metric{Key: "rounds", Kind: experiment.MetricMean, Event: "rounds"})
-	})
-	s.advanceClock(time.Hour)
-	a, b := s.exposeNewUnits("a", 300), s.exposeNewUnits("b", 300)
-	play := func(at time.Time, value *float64, ids []string) {
-		var events []experiment.Event
-		for _, id := range ids {
-			events = append(events, newEvent(id, "rounds", at))
-			events[len(events)-1].Value = value
-		}
-		s.importEvents(t, events...)
-	}
-	start := s.now()
-	s.advanceClock(time.Hour)
-	play(start, new(1.0), slices.Concat(a, b))
-	play(start, nil, slices.Concat(a[:20], b[:60]))
-	play(start.Add(-5*time.Minute), nil, slices.Concat(a[:60], b[:20]))
-	if r := s.readCurrentReport(); len(r.Warnings) > 0 {
-		t.Errorf("exclusions in both treatments have the warnings %q", r.Warnings)
-	}
-	play(start, nil, b[60:120])
-	play(start.Add(-5*time.Minute), nil, a[60:120])
-	s.advanceClock(time.Hour)
-	expectText(t, s.readCurrentReport(), "rounds excludes far more events without a value in b", "rounds excludes far more events before the exposure in a")
-}
-
 func TestReport_warnsOfWindowsAfterTheLastEvent(t *testing.T) {
 	t.Parallel()
 	s := newStory(t, func(d *experiment.Definition) { d.Metrics[0].Window = &experiment.Window{FromHours: 24, ToHours: 48} })
@@ -239,4 +210,38 @@ func TestReport_warnsOfWindowsAfterTheLastEvent(t *testing.T) {
 	addDay(false)
 	addDay(false)
 	expectText(t, s.readCurrentReport(), "The metric bought counts units whose window began after the last event")
+}
+
+func TestReport_warnsOfSalesWithoutASession(t *testing.T) {
+	t.Parallel()
+	s := newStory(t, func(d *experiment.Definition) {
+		d.Metrics = []experiment.Metric{{Key: "session_sales", Kind: experiment.MetricSales, Event: "purchase", Per: "session"}}
+	})
+	visit := func(lead time.Duration) content.Report {
+		var events []experiment.Event
+		for _, id := range s.exposeNewUnits("a", 50) {
+			events = append(events, newEvent(id, "session", s.now().Add(-lead)), purchase(id, s.now(), 100, "EUR"))
+		}
+		s.importEvents(t, events...)
+		s.advanceClock(time.Hour)
+		return s.readCurrentReport()
+	}
+	if r := visit(time.Second); len(r.Warnings) > 0 {
+		t.Errorf("sessions that begin with the exposure have the warnings %q", r.Warnings)
+	}
+	expectText(t, visit(3*time.Minute), "Many units of session_sales have no counted session")
+}
+
+func TestReport_warnsOfEventsLongAfterAnImportedExperiment(t *testing.T) {
+	t.Parallel()
+	const day = 24 * time.Hour
+	s := newStory(t, func(*experiment.Definition) {})
+	ids, last := units("past", 50), s.now().Add(-30*day)
+	s.importExposures(t, "a", last, ids...)
+	if s.recordPurchases(last.Add(6*day), ids...); s.readCurrentReport().CountsPastItsEnd {
+		t.Error("the events of the first week get a warning")
+	}
+	s.recordPurchases(last.Add(20*day), ids...)
+	s.advanceClock(time.Hour)
+	expectText(t, s.readCurrentReport(), "many counted events are from over a week after the last exposure")
 }

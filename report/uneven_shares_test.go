@@ -47,3 +47,33 @@ func TestReport_comparesCurrenciesWithinPeriods(t *testing.T) {
 		t.Errorf("equal treatments have the warnings %q", r.Warnings)
 	}
 }
+
+// Every unit has an order from a month before, which must not hide the lost events.
+func TestReport_warnsOfEventsThatOneTreatmentLoses(t *testing.T) {
+	t.Parallel()
+	withRounds := func(d *experiment.Definition) {
+		d.Metrics = append(d.Metrics, experiment.Metric{Key: "rounds", Kind: experiment.MetricMean, Event: "rounds"})
+	}
+	runOnBothEngines(t, withRounds, func(s *story) {
+		start, a, b := s.now(), s.exposeNewUnits("a", 300), s.exposeNewUnits("b", 300)
+		play := func(value *float64, ids []string) {
+			var events []experiment.Event
+			for _, id := range ids {
+				events = append(events, newEvent(id, "rounds", start))
+				events[len(events)-1].Value = value
+			}
+			s.importEvents(s.t, events...)
+			s.advanceClock(time.Hour)
+		}
+		s.recordPurchases(start.Add(-30*24*time.Hour), slices.Concat(a, b)...)
+		s.recordPurchases(start.Add(-5*time.Minute), slices.Concat(a[:30], b[:20])...)
+		play(new(1.0), slices.Concat(a, b))
+		play(nil, slices.Concat(a[:20], b[:30]))
+		if r := s.readCurrentReport(); len(r.Warnings) > 0 {
+			s.t.Errorf("exclusions in both treatments have the warnings %q", r.Warnings)
+		}
+		s.recordPurchases(start.Add(-5*time.Minute), a[30:70]...)
+		play(nil, b[30:90])
+		expectText(s.t, s.readCurrentReport(), "events without a value in rounds depends on the treatment", `"purchase" precede the exposure more often in one treatment`)
+	})
+}

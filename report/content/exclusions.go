@@ -67,28 +67,6 @@ func (r Report) excludedEventLines(e LeftOutEvents) []string {
 	})
 }
 
-// UnevenExclusion says that a metric excludes far more events in one treatment than in another.
-//
-//openapi:inline
-type UnevenExclusion struct {
-	Reason    string `json:"reason"` // Either before_exposure or without_value.
-	Treatment string `json:"treatment"`
-}
-
-// The values of UnevenExclusion.Reason.
-const (
-	ExcludedBeforeExposure = "before_exposure"
-	ExcludedWithoutValue   = "without_value"
-)
-
-func (u UnevenExclusion) warning(metric string) string {
-	events, advice := "before the exposure", "Check whether that treatment reports its exposures later."
-	if u.Reason == ExcludedWithoutValue {
-		events, advice = "without a value", "Check whether that treatment omits the value, or sends it as text such as 1,200."
-	}
-	return fmt.Sprintf("The metric %s excludes far more events %s in %s than in another treatment, which can look like an effect. %s", metric, events, u.Treatment, advice)
-}
-
 // exclusion is a count of excluded units or events, with a description. The description's first word that ends in s
 // must be the plural noun, because exclusionLines removes that s for a count of 1.
 type exclusion struct {

@@ -48,9 +48,10 @@ func (h *LateHistory) caveat() string {
 
 // The values of Report.OrderProblems.
 const (
-	LineItems       = "line_items"       // an order has different totals with one timestamp, which were sent together
-	ExcessDiscounts = "excess_discounts" // an order's discounts exceed its total
-	RepeatedRefunds = "repeated_refunds" // the API has received equal refunds of an order with one timestamp
+	LineItems         = "line_items"         // an order has different totals with one timestamp, which were sent together
+	ExcessDiscounts   = "excess_discounts"   // an order's discounts exceed its total
+	RepeatedRefunds   = "repeated_refunds"   // the API has received equal refunds of an order with one timestamp
+	RepeatedPurchases = "repeated_purchases" // the API has received equal purchases without an order ID with one timestamp
 )
 
 // orderWarnings describes StrayRefunds and OrderProblems.
@@ -66,6 +67,8 @@ func (r Report) orderWarnings() (out []string) {
 			"and only the part of a voucher that the order has used.",
 		RepeatedRefunds: "Some orders have equal refunds with one timestamp, which are all subtracted. If a refund was sent again under another " +
 			"event ID, void the copy, and keep the ID in retries.",
+		RepeatedPurchases: "Some users have equal purchases with one timestamp and without an order ID, which all count. If a purchase was sent twice, " +
+			"void the copy. Give purchases an order ID, so that each order counts once.",
 	}
 	for _, problem := range r.OrderProblems {
 		out = append(out, cmp.Or(texts[problem], "Some orders have the problem "+problem+"."))

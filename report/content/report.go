@@ -39,12 +39,16 @@ type Report struct {
 	LookalikeIDs *LookalikeIDs `json:"lookalike_ids,omitempty"`
 	// The number of orders with a refund that is not subtracted, because the refund names another user than the order.
 	StrayRefunds int64 `json:"stray_refunds,omitempty"`
-	// The problems in a sample of the orders: line_items, excess_discounts and repeated_refunds.
+	// The problems in a sample of the orders: line_items, excess_discounts, repeated_refunds and repeated_purchases.
 	OrderProblems []string `json:"order_problems,omitempty"`
 	// The event types of which over a quarter of the counted events precede the exposure.
 	EarlyEvents []string `json:"early_events,omitempty"`
 	// The keys of the funnels whose window hides more completed later attempts in one treatment than in another.
 	RetriedFunnels []string `json:"retried_funnels,omitempty"`
+	// The event types that precede the exposure by up to a day more often in one treatment.
+	UnevenTiming []string `json:"uneven_timing,omitempty"`
+	// The run is an imported past experiment, and many of its counted events are from long after its last exposure.
+	CountsPastItsEnd bool `json:"counts_past_its_end,omitempty"`
 	// The share of the units that are merged with another ID depends on the treatment.
 	UnevenMerges bool `json:"uneven_merges,omitempty"`
 	// The keys of the metrics that count units whose window began after the last event of the metric's type.
@@ -239,8 +243,8 @@ type Metric struct {
 	UnmatchedFilter string `json:"unmatched_filter,omitempty"` // Why the metric's filter matches none of the exposed units' events.
 
 	CurrenciesDiffer bool `json:"currencies_differ,omitempty"` // The share of the buyers who pay in the main currency depends on the treatment.
-
-	UnevenExclusions []UnevenExclusion `json:"uneven_exclusions,omitempty"` // The reasons that exclude events of mostly one treatment.
+	UnevenValues     bool `json:"uneven_values,omitempty"`     // The share of the events without a value depends on the treatment.
+	LacksSessions    bool `json:"lacks_sessions,omitempty"`    // Many units of a ratio per session have a numerator, but no counted session.
 
 	Factors           []FactorEffect `json:"factors,omitempty"`            // The effects of the factors of a factorial experiment.
 	FactorsUntestable string         `json:"factors_untestable,omitempty"` // Why the data allow no test of these effects, in plain language.

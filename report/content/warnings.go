@@ -69,8 +69,13 @@ func (m Metric) warnings() (out []string) {
 	if m.DefinedAs != nil && dividesCountByItself(*m.DefinedAs) {
 		out = append(out, "The metric "+m.Metric+" is always 1, because its filter also applies to its denominator. To divide by all events, set per_filter to true.")
 	}
-	for _, u := range m.UnevenExclusions {
-		out = append(out, u.warning(m.Metric))
+	if m.UnevenValues {
+		out = append(out, "The share of the events without a value in "+m.Metric+" depends on the treatment, which can look like an effect. "+
+			"Check whether a treatment omits the value, or sends it as text such as 1,200.")
+	}
+	if m.LacksSessions {
+		out = append(out, "Many units of "+m.Metric+" have no counted session, because a session that began before the exposure does not count. "+
+			"The ratio is then too high, and can favor the treatment with fewer visits. Use a metric per unit, or send the exposure at the start of the visit.")
 	}
 	return append(out, m.capWarnings()...)
 }
@@ -158,21 +163,5 @@ func (r Report) UncountedEventWarnings() (warnings []string) {
 	for _, d := range r.SuspectedDuplicates {
 		warnings = append(warnings, d.warnings()...)
 	}
-	for _, event := range r.EarlyEvents {
-		warnings = append(warnings, fmt.Sprintf("Over a quarter of the counted events of the type %q precede the exposure by less than a minute. If these events "+
-			"lead to the exposure, the treatment cannot affect them, and they make the lifts look smaller. To exclude them, use xpd report --tolerance 0s.", event))
-	}
-	for _, key := range r.RetriedFunnels {
-		warnings = append(warnings, "Some units complete the funnel "+key+" only in a later attempt, and their share depends on the treatment. These units do not count, "+
-			"because the window starts at a unit's first attempt, so a treatment that causes earlier attempts looks worse. Compare the funnel without a window too.")
-	}
-	for _, key := range r.WindowsWithoutData {
-		warnings = append(warnings, "The metric "+key+" counts units whose window began after the last event of its type, so its values are too low. "+
-			"Check whether the events still arrive. For a past experiment, select a date range that ends with the events.")
-	}
-	if r.UnevenMerges {
-		warnings = append(warnings, "The share of the units that sign in depends on the treatment. An account's events, such as purchases on another device, count "+
-			"only after its visitor's ID is merged, so a treatment with more sign-ins can lead without causing those events. Compare a metric that needs no account.")
-	}
-	return append(warnings, r.orderWarnings()...)
+	return slices.Concat(warnings, r.scopeWarnings(), r.orderWarnings())
 }

@@ -139,7 +139,7 @@ func send(t *testing.T, req *http.Request, accept ...string) *httptest.ResponseR
 		Earlier: &content.EarlierVerdict{Difference: effect, Lift: effect},
 	}}}
 	full.Metrics = []report.Metric{{
-		CurrenciesDiffer: true, UnevenExclusions: []content.UnevenExclusion{{}},
+		CurrenciesDiffer: true, UnevenValues: true, LacksSessions: true,
 		Metric: "m", UnmatchedFilter: "u", Cap: new(1.5), Currency: "EUR", Problem: "p", Answer: "a", Results: results, Unsigned: &content.Unsigned{Share: 0.5, Amount: 9}, DefinedAs: &experiment.Metric{},
 		Others:            []report.InCurrency{{Unsigned: &content.Unsigned{Share: 0.5, Amount: 9}, Currency: "JPY", Cap: new(1.5), Results: results}},
 		FactorsUntestable: "u", Factors: []report.FactorEffect{{Factors: []string{"size"}, Contrasts: []report.LevelContrast{{
@@ -154,6 +154,7 @@ func send(t *testing.T, req *http.Request, accept ...string) *httptest.ResponseR
 	full.SuspectedDuplicates = []content.SuspectedDuplicates{{Events: 1, OtherBuyer: 1, Undiscounted: 1, Overruled: 1, Refunded: 1}}
 	full.SourceWarnings, full.OrderProblems, full.EarlyEvents, full.RetriedFunnels = []string{"w"}, []string{"p"}, []string{"e"}, []string{"f"}
 	full.UnevenMerges, full.WindowsWithoutData = true, []string{"m"}
+	full.UnevenTiming, full.CountsPastItsEnd = []string{"e"}, true
 	full.LookalikeIDs, full.StrayRefunds, full.SRM.EarlierDay = &content.LookalikeIDs{}, 1, "2026-01-31"
 	full.LateHistory = &content.LateHistory{Unadjusted: []string{"m"}, Baselines: []string{"m"}}
 	full.IgnoredCorrections, full.DoubtfulConditions = []content.IgnoredCorrection{{}}, []content.DoubtfulCondition{{Example: "t"}}

@@ -140,7 +140,7 @@ func (d *Design) measureResults(ctx context.Context, s Source, m experiment.Metr
 	} else if m.CapQuantile != 0 && len(caps) == 0 && slices.ContainsFunc(rows, isCounted) {
 		out.Problem = zeroCapProblem(m, rows)
 	}
-	describeEvents(&out, m, rows, arms)
+	describeEvents(&out, m, rows)
 	out.LeftOut.OpenWindow = immature
 	metricMethod.weighsByExposure = weighsByExposure(s, m)
 	err = d.addResults(&out, metricMethod, currencies(m, rows), rows, caps, arms)

@@ -46,7 +46,7 @@ func (d *Design) measureQuantile(ctx context.Context, s Source, m experiment.Met
 	if err != nil {
 		return out, err
 	}
-	describeEvents(&out, m, rows, arms)
+	describeEvents(&out, m, rows)
 	for i, currency := range currencies(m, rows) {
 		results, err := d.compareQuantilesIn(ctx, s, m, arms, currency)
 		if err != nil {

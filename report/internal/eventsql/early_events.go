@@ -2,6 +2,7 @@ package eventsql
 
 import (
 	"context"
+	"slices"
 
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/report/content"
@@ -21,15 +22,12 @@ CROSS JOIN LATERAL (
 GROUP BY type HAVING count(*) FILTER (WHERE occurred_at < exposed_at) > greatest(20, count(*) / 4)
 ORDER BY type`
 
-// FindEarlyEvents returns the event types of e's metrics whose counted events often precede the exposure. The tolerance is meant for
+// FindEarlyEvents returns the event types of e's goals and guardrails whose counted events often precede the exposure. The tolerance is meant for
 // clock skew, but also admits the event that has led to the exposure, such as the order before a confirmation page.
 func (s Scope) FindEarlyEvents(ctx context.Context, e experiment.Experiment) (types []string, err error) {
-	var measured []string
-	for _, m := range analysis.MetricsOf(e) {
-		if m.Window == nil || m.Window.FromHours == 0 {
-			measured = append(measured, m.Event)
-		}
-	}
+	measured := slices.DeleteFunc(listDecisiveEvents(analysis.MetricsOf(e)), func(event string) bool {
+		return event == experiment.EventSession // A visit always begins before its exposure.
+	})
 	if s.tolerance != analysis.Tolerance(content.Settings{}) { // The request has chosen which early events count.
 		return nil, nil
 	}

@@ -2,6 +2,8 @@ package eventsql
 
 import (
 	"context"
+	"slices"
+	"time"
 
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/report/internal/analysis"
@@ -40,4 +42,31 @@ func (s Scope) FindWindowsWithoutData(ctx context.Context, e experiment.Experime
 		}
 	}
 	return keys, nil
+}
+
+// outlivedSQL tests a sample of the run $1. All exposures must be imported and precede the time $3 by $5. Over a quarter of the counted
+// events of the types $2, up to the time $4, must follow the last exposure by $5.
+const outlivedSQL = `
+WITH unit AS MATERIALIZED (
+	SELECT x.* FROM ` + exposureSampleSQL + ` unit_sample
+	CROSS JOIN LATERAL (SELECT unit_key, exposed_at, imported_at FROM exposure WHERE unit_key = unit_sample.unit_key AND run_id = $1 OFFSET 0) x
+), past AS (
+	SELECT max(exposed_at) + $5::interval AS ended FROM unit HAVING count(imported_at) = count(*) AND max(exposed_at) + $5::interval < $3
+)
+SELECT count(*) FILTER (WHERE e.occurred_at > ended) > greatest(20, count(*) / 4) AS found
+FROM past, unit CROSS JOIN LATERAL (
+	SELECT occurred_at FROM event WHERE unit_key = unit.unit_key AND occurred_at BETWEEN exposed_at AND $4 AND type = ANY ($2)
+	ORDER BY occurred_at DESC LIMIT 100
+) e`
+
+// CountsPastItsEnd reports whether the run is an imported past experiment whose results have many events from long after its last exposure.
+func (s Scope) CountsPastItsEnd(ctx context.Context, e experiment.Experiment) (bool, error) {
+	const followUp = 7 * 24 * time.Hour
+	unlimited := slices.DeleteFunc(slices.Clone(analysis.MetricsOf(e)), func(m experiment.Metric) bool { return m.Window != nil })
+	if !s.dateRange.To.IsZero() { // The request has chosen an end.
+		return false, nil
+	}
+	q := s.postgresQuery(s.Run, listDecisiveEvents(unlimited), e.Run.StartedAt, s.Horizon, followUp)
+	row, err := collectOne[struct{ Found bool }](ctx, q, "look for events long after the last imported exposure", outlivedSQL)
+	return row.Found, err
 }

@@ -71,10 +71,11 @@ SELECT DISTINCT problem FROM (
 			THEN '`+content.LineItems+`'
 		WHEN bool_and(coalesce(discounts, 0) > items_total) FILTER (WHERE items_total > 0) THEN '`+content.ExcessDiscounts+`'
 		WHEN count(*) FILTER (WHERE `+isSentRefund+`) > count(DISTINCT (items_total, occurred_at)) FILTER (WHERE `+isSentRefund+`) THEN '`+content.RepeatedRefunds+`'
+		WHEN order_id IS NULL AND count(*) FILTER (WHERE `+ordertable.NotFromFileSQL+`) > 1 THEN '`+content.RepeatedPurchases+`'
 	END AS problem
 	FROM (`+exposedEventsSQL(q, s, eventFilter{event: experiment.EventPurchase}, `, `+orderColumnsSQL)+`) purchase
 	WHERE NOT late AND occurred_at >= exposed + `+q.Arg(-s.tolerance, "interval")+`
-	GROUP BY unit_key, order_id, CASE WHEN order_id IS NULL THEN id END, `+trustSQL()+`
+	GROUP BY unit_key, order_id, CASE WHEN order_id IS NULL THEN occurred_at END, CASE WHEN order_id IS NULL THEN items_total END, `+trustSQL()+`
 ) examined WHERE problem IS NOT NULL ORDER BY 1`)
 	for _, r := range rows {
 		problems = append(problems, r.Problem)

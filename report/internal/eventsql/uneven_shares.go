@@ -2,7 +2,9 @@ package eventsql
 
 import (
 	"context"
+	"slices"
 	"strconv"
+	"time"
 
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/report/internal/analysis"
@@ -39,7 +41,7 @@ func (s Scope) countRetries(ctx context.Context, m experiment.Metric) ([]analysi
 	plusWindow := ` + ` + q.Arg(analysis.Hours(m.Window.ToHours), "interval")
 	return collect[analysis.CellShare](ctx, q, "count the units that completed a later attempt of a funnel", `
 SELECT unit.cell, count(*) AS units, count(retry.unit_key) AS matching
-FROM (SELECT a.unit_key, (`+cellSQL(q, s.strata, "a")+`)::smallint AS cell `+fromExposedSQL(q, s)+`) unit
+FROM (`+unitCellsSQL(q, s)+`) unit
 LEFT JOIN (
 	SELECT done.unit_key FROM (`+stepsSQL(q, s, unlimited)+`) done
 	JOIN (`+stepEventsSQL(q, s, s.stepFilter(m, 0))+`) attempt ON attempt.unit_key = done.unit_key AND attempt.occurred_at <= done.entered
@@ -71,7 +73,7 @@ func (s Scope) HasUnevenMerges(ctx context.Context, e experiment.Experiment) (bo
 	}
 	groups, err := collect[group](ctx, q, "count the merged units", `
 SELECT unit.cell, active.unit_key IS NOT NULL AS has_event, count(*) AS units, count(m.person) AS matching
-FROM (SELECT a.unit_key, (`+cellSQL(q, s.strata, "a")+`)::smallint AS cell `+fromExposedSQL(q, s)+`) unit
+FROM (`+unitCellsSQL(q, s)+`) unit
 LEFT JOIN alias m ON m.unit_key = unit.unit_key
 LEFT JOIN (
 	SELECT DISTINCT unit_key FROM (`+exposedEventsSQL(q, s, c, ``)+`) seen WHERE NOT late AND occurred_at >= exposed + `+q.Arg(c.from, "interval")+`
@@ -84,4 +86,47 @@ GROUP BY 1, 2`)
 		}
 	}
 	return analysis.AreSharesUneven(all) && analysis.AreSharesUneven(inactive), err
+}
+
+// FindUnevenTiming returns the event types of e's metrics that precede the exposure more often in one treatment. A treatment that reports
+// its exposures later loses such events. The test covers only one day, because a longer history would hide them.
+func (s Scope) FindUnevenTiming(ctx context.Context, e experiment.Experiment) (types []string, err error) {
+	exposed, err := s.countExposed(ctx)
+	if err != nil {
+		return nil, err
+	}
+	s = s.sample(exposed, checkedUnits)
+	s.breakdown, s.segment = nil, 0
+	for _, event := range listDecisiveEvents(analysis.MetricsOf(e)) {
+		q := s.query()
+		shares, err := collect[analysis.CellShare](ctx, q, "count the units with events shortly before the exposure", `
+SELECT unit.cell, count(*) AS units, count(early.unit_key) AS matching
+FROM (`+unitCellsSQL(q, s)+`) unit
+LEFT JOIN (
+	SELECT DISTINCT unit_key FROM (`+exposedEventsSQL(q, s, eventFilter{event: event}, ``)+`) seen
+	WHERE occurred_at >= exposed + `+q.Arg(-24*time.Hour, "interval")+` AND occurred_at < exposed + `+q.Arg(-s.tolerance, "interval")+`
+) early ON early.unit_key = unit.unit_key
+GROUP BY 1`)
+		if err != nil {
+			return nil, err
+		} else if analysis.AreSharesUneven(shares) {
+			types = append(types, event)
+		}
+	}
+	return types, nil
+}
+
+// listDecisiveEvents returns the event types of the goals and guardrails that count events from the exposure on.
+func listDecisiveEvents(metrics []experiment.Metric) (types []string) {
+	for _, m := range metrics {
+		if (m.IsGoal() || m.Guardrail) && (m.Window == nil || m.Window.FromHours == 0) {
+			types = append(types, m.Event)
+		}
+	}
+	return slices.Compact(slices.Sorted(slices.Values(types)))
+}
+
+// unitCellsSQL selects the counted units with their cells.
+func unitCellsSQL(q *Query, s Scope) string {
+	return `SELECT a.unit_key, (` + cellSQL(q, s.strata, "a") + `)::smallint AS cell ` + fromExposedSQL(q, s)
 }

@@ -186,6 +186,30 @@ FROM (
 ) unit
 GROUP BY other_run, other_cell, treatment, currency, is_capped;
 
+-- $3 = rounds, $6 = -336h0m0s, $7 = -24h0m0s, $8 = -1m0s
+SELECT unit.cell, count(*) AS units, count(early.unit_key) AS matching
+FROM (SELECT a.unit_key, (a.treatment)::smallint AS cell FROM (
+    SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
+    FROM assignment a
+    LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
+    WHERE a.run_id = $1) a WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1) AND greatest(a.exposed_at, a.assigned_at) <= $2::timestamptz) unit
+LEFT JOIN (
+  SELECT DISTINCT unit_key FROM (
+    SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, e.occurred_at > $5::timestamptz AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned
+    FROM event e JOIN (
+      SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
+        greatest(a.exposed_at, a.assigned_at) AS exposed
+      FROM (SELECT *, unit_key AS id FROM (
+          SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
+          FROM assignment a
+          LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
+          WHERE a.run_id = $1) s) a
+      WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1) AND greatest(a.exposed_at, a.assigned_at) <= $4::timestamptz) a ON a.id = e.unit_key
+    WHERE e.type = $3::text AND e.occurred_at >= a.exposed + $6::interval) seen
+  WHERE occurred_at >= exposed + $7::interval AND occurred_at < exposed + $8::interval
+) early ON early.unit_key = unit.unit_key
+GROUP BY 1;
+
 SELECT reached AS "at", last_exposure, units
 FROM (
   SELECT reached, max(exposed) AS last_exposure, count(*) AS joined, (sum(count(*)) OVER (ORDER BY reached))::bigint AS units

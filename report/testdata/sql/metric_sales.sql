@@ -349,6 +349,7 @@ SELECT DISTINCT problem FROM (
     THEN 'line_items'
     WHEN bool_and(coalesce(discounts, 0) > items_total) FILTER (WHERE items_total > 0) THEN 'excess_discounts'
     WHEN count(*) FILTER (WHERE items_total < 0 AND order_id IS NOT NULL AND (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0' OR id_origin IS NOT NULL)) > count(DISTINCT (items_total, occurred_at)) FILTER (WHERE items_total < 0 AND order_id IS NOT NULL AND (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0' OR id_origin IS NOT NULL)) THEN 'repeated_refunds'
+    WHEN order_id IS NULL AND count(*) FILTER (WHERE (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0' OR id_origin IS NOT NULL)) > 1 THEN 'repeated_purchases'
     END AS problem
   FROM (
     SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.id, e.id_origin, coalesce(e.created_at, e.received_at) AS sequence_at, e.created_at IS NULL AS is_unstamped, e.valid_from,
@@ -364,5 +365,29 @@ SELECT DISTINCT problem FROM (
       WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
     WHERE e.type = 'purchase') purchase
   WHERE NOT late AND occurred_at >= exposed + $4::interval
-  GROUP BY unit_key, order_id, CASE WHEN order_id IS NULL THEN id END, coalesce(sender, 1)
+  GROUP BY unit_key, order_id, CASE WHEN order_id IS NULL THEN occurred_at END, CASE WHEN order_id IS NULL THEN items_total END, coalesce(sender, 1)
 ) examined WHERE problem IS NOT NULL ORDER BY 1;
+
+-- $2 = -24h0m0s, $3 = -1m0s
+SELECT unit.cell, count(*) AS units, count(early.unit_key) AS matching
+FROM (SELECT a.unit_key, (a.treatment)::smallint AS cell FROM (
+    SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
+    FROM assignment a
+    LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
+    WHERE a.run_id = $1) a WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) unit
+LEFT JOIN (
+  SELECT DISTINCT unit_key FROM (
+    SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned
+    FROM event e JOIN (
+      SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
+        greatest(a.exposed_at, a.assigned_at) AS exposed
+      FROM (SELECT *, unit_key AS id FROM (
+          SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
+          FROM assignment a
+          LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
+          WHERE a.run_id = $1) s) a
+      WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
+    WHERE e.type = 'purchase') seen
+  WHERE occurred_at >= exposed + $2::interval AND occurred_at < exposed + $3::interval
+) early ON early.unit_key = unit.unit_key
+GROUP BY 1;

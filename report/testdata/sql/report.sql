@@ -78,6 +78,45 @@ CROSS JOIN LATERAL (
 GROUP BY type HAVING count(*) FILTER (WHERE occurred_at < exposed_at) > greatest(20, count(*) / 4)
 ORDER BY type;
 
+SELECT count(*) AS units FROM exposure WHERE run_id = $1;
+
+-- $2 = -24h0m0s, $3 = -1m0s
+SELECT unit.cell, count(*) AS units, count(early.unit_key) AS matching
+FROM (SELECT a.unit_key, (a.treatment)::smallint AS cell FROM (
+    SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
+    FROM assignment a
+    LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
+    WHERE a.run_id = $1) a WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) unit
+LEFT JOIN (
+  SELECT DISTINCT unit_key FROM (
+    SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned
+    FROM event e JOIN (
+      SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
+        greatest(a.exposed_at, a.assigned_at) AS exposed
+      FROM (SELECT *, unit_key AS id FROM (
+          SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
+          FROM assignment a
+          LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
+          WHERE a.run_id = $1) s) a
+      WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
+    WHERE true) seen
+  WHERE occurred_at >= exposed + $2::interval AND occurred_at < exposed + $3::interval
+) early ON early.unit_key = unit.unit_key
+GROUP BY 1;
+
+-- $5 = 168h0m0s
+WITH unit AS MATERIALIZED (
+  SELECT x.* FROM (SELECT unit_key FROM (SELECT unit_key, run_id FROM exposure ORDER BY unit_key, run_id LIMIT 100000) low WHERE run_id = $1 LIMIT 1000) unit_sample
+  CROSS JOIN LATERAL (SELECT unit_key, exposed_at, imported_at FROM exposure WHERE unit_key = unit_sample.unit_key AND run_id = $1 OFFSET 0) x
+), past AS (
+  SELECT max(exposed_at) + $5::interval AS ended FROM unit HAVING count(imported_at) = count(*) AND max(exposed_at) + $5::interval < $3
+)
+SELECT count(*) FILTER (WHERE e.occurred_at > ended) > greatest(20, count(*) / 4) AS found
+FROM past, unit CROSS JOIN LATERAL (
+  SELECT occurred_at FROM event WHERE unit_key = unit.unit_key AND occurred_at BETWEEN exposed_at AND $4 AND type = ANY ($2)
+  ORDER BY occurred_at DESC LIMIT 100
+) e;
+
 SELECT u.type, u.id
 FROM (SELECT unit_key FROM (SELECT unit_key, run_id FROM exposure ORDER BY unit_key, run_id LIMIT 100000) low WHERE run_id = $1 LIMIT 1000) x
 CROSS JOIN LATERAL (SELECT type, id FROM unit WHERE key = x.unit_key OFFSET 0) u;

@@ -174,3 +174,27 @@ FROM (SELECT DISTINCT (CASE WHEN e.properties ->> $4::text IS NOT NULL THEN (CAS
           WHERE a.run_id = $1) s) a
       WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM (SELECT * FROM assignment_conflict WHERE imported_at IS NULL OR imported_at <= '2126-01-10T00:00:00Z'::timestamptz) c WHERE run_id = $1) AND greatest(a.exposed_at, a.assigned_at) <= $7::timestamptz) a ON a.id = e.unit_key
     WHERE e.type = $6::text AND e.occurred_at >= a.exposed + $8::interval AND NOT (e.sender IS NOT DISTINCT FROM 3) AND e.received_at <= $9::timestamptz) e WHERE NOT late AND occurred_at >= exposed + $10::interval) listed;
+
+-- $3 = visit, $5 = -336h0m0s, $7 = -24h0m0s, $8 = -1m0s
+SELECT unit.cell, count(*) AS units, count(early.unit_key) AS matching
+FROM (SELECT a.unit_key, (a.treatment)::smallint AS cell FROM (
+    SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
+    FROM (SELECT * FROM assignment WHERE imported_at IS NULL OR imported_at <= '2126-01-10T00:00:00Z'::timestamptz) a
+    LEFT JOIN (SELECT * FROM exposure WHERE imported_at IS NULL OR imported_at <= '2126-01-10T00:00:00Z'::timestamptz) x ON x.unit_key = a.unit_key AND x.run_id = $1
+    WHERE a.run_id = $1) a WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM (SELECT * FROM assignment_conflict WHERE imported_at IS NULL OR imported_at <= '2126-01-10T00:00:00Z'::timestamptz) c WHERE run_id = $1) AND greatest(a.exposed_at, a.assigned_at) <= $2::timestamptz) unit
+LEFT JOIN (
+  SELECT DISTINCT unit_key FROM (
+    SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned
+    FROM event e JOIN (
+      SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
+        greatest(a.exposed_at, a.assigned_at) AS exposed
+      FROM (SELECT *, unit_key AS id FROM (
+          SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
+          FROM (SELECT * FROM assignment WHERE imported_at IS NULL OR imported_at <= '2126-01-10T00:00:00Z'::timestamptz) a
+          LEFT JOIN (SELECT * FROM exposure WHERE imported_at IS NULL OR imported_at <= '2126-01-10T00:00:00Z'::timestamptz) x ON x.unit_key = a.unit_key AND x.run_id = $1
+          WHERE a.run_id = $1) s) a
+      WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM (SELECT * FROM assignment_conflict WHERE imported_at IS NULL OR imported_at <= '2126-01-10T00:00:00Z'::timestamptz) c WHERE run_id = $1) AND greatest(a.exposed_at, a.assigned_at) <= $4::timestamptz) a ON a.id = e.unit_key
+    WHERE e.type = $3::text AND e.occurred_at >= a.exposed + $5::interval AND e.received_at <= $6::timestamptz) seen
+  WHERE occurred_at >= exposed + $7::interval AND occurred_at < exposed + $8::interval
+) early ON early.unit_key = unit.unit_key
+GROUP BY 1;

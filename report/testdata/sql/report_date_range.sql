@@ -174,3 +174,27 @@ FROM (SELECT DISTINCT (CASE WHEN e.properties ->> $4::text IS NOT NULL THEN (CAS
           WHERE a.run_id = $1) s) a
       WHERE a.exposed_at IS NOT NULL AND greatest(a.exposed_at, a.assigned_at) >= $7::timestamptz AND greatest(a.exposed_at, a.assigned_at) < $8::timestamptz AND a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
     WHERE e.type = $6::text AND e.occurred_at >= a.exposed + $10::interval AND NOT (e.sender IS NOT DISTINCT FROM 3)) e WHERE NOT late AND occurred_at >= exposed + $11::interval) listed;
+
+-- $4 = visit, $8 = -336h0m0s, $9 = -24h0m0s, $10 = -1m0s
+SELECT unit.cell, count(*) AS units, count(early.unit_key) AS matching
+FROM (SELECT a.unit_key, (a.treatment)::smallint AS cell FROM (
+    SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
+    FROM assignment a
+    LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
+    WHERE a.run_id = $1) a WHERE a.exposed_at IS NOT NULL AND greatest(a.exposed_at, a.assigned_at) >= $2::timestamptz AND greatest(a.exposed_at, a.assigned_at) < $3::timestamptz AND a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) unit
+LEFT JOIN (
+  SELECT DISTINCT unit_key FROM (
+    SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, e.occurred_at > $7::timestamptz AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned
+    FROM event e JOIN (
+      SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
+        greatest(a.exposed_at, a.assigned_at) AS exposed
+      FROM (SELECT *, unit_key AS id FROM (
+          SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
+          FROM assignment a
+          LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
+          WHERE a.run_id = $1) s) a
+      WHERE a.exposed_at IS NOT NULL AND greatest(a.exposed_at, a.assigned_at) >= $5::timestamptz AND greatest(a.exposed_at, a.assigned_at) < $6::timestamptz AND a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
+    WHERE e.type = $4::text AND e.occurred_at >= a.exposed + $8::interval) seen
+  WHERE occurred_at >= exposed + $9::interval AND occurred_at < exposed + $10::interval
+) early ON early.unit_key = unit.unit_key
+GROUP BY 1;

@@ -548,6 +548,7 @@ SELECT DISTINCT problem FROM (
     THEN 'line_items'
     WHEN bool_and(coalesce(discounts, 0) > items_total) FILTER (WHERE items_total > 0) THEN 'excess_discounts'
     WHEN count(*) FILTER (WHERE items_total < 0 AND order_id IS NOT NULL AND (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0' OR id_origin IS NOT NULL)) > count(DISTINCT (items_total, occurred_at)) FILTER (WHERE items_total < 0 AND order_id IS NOT NULL AND (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0' OR id_origin IS NOT NULL)) THEN 'repeated_refunds'
+    WHEN order_id IS NULL AND count(*) FILTER (WHERE (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0' OR id_origin IS NOT NULL)) > 1 THEN 'repeated_purchases'
     END AS problem
   FROM (
     SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, coalesce(e.valid_from, e.occurred_at) > $8::timestamptz AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.id, e.id_origin, coalesce(e.created_at, e.received_at) AS sequence_at, e.created_at IS NULL AS is_unstamped, e.valid_from,
@@ -563,5 +564,29 @@ SELECT DISTINCT problem FROM (
       WHERE a.exposed_at IS NOT NULL AND greatest(a.exposed_at, a.assigned_at) < $6::timestamptz AND a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM (SELECT * FROM assignment_conflict WHERE imported_at IS NULL OR imported_at <= '2126-01-10T00:00:00Z'::timestamptz) c WHERE run_id = $1) AND greatest(a.exposed_at, a.assigned_at) <= $7::timestamptz) a ON a.id = e.unit_key
     WHERE (e.type = 'purchase' OR e.type = '(moved purchase)' AND (e.valid_until > $4::timestamptz OR e.valid_until > $5::timestamptz)) AND (e.valid_from > $5::timestamptz) IS NOT TRUE AND e.received_at <= $9::timestamptz) purchase
   WHERE NOT late AND occurred_at >= exposed + $10::interval
-  GROUP BY unit_key, order_id, CASE WHEN order_id IS NULL THEN id END, coalesce(sender, 1)
+  GROUP BY unit_key, order_id, CASE WHEN order_id IS NULL THEN occurred_at END, CASE WHEN order_id IS NULL THEN items_total END, coalesce(sender, 1)
 ) examined WHERE problem IS NOT NULL ORDER BY 1;
+
+-- $10 = -24h0m0s, $11 = -1m0s
+SELECT unit.cell, count(*) AS units, count(early.unit_key) AS matching
+FROM (SELECT a.unit_key, (a.treatment)::smallint AS cell FROM (
+    SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
+    FROM (SELECT * FROM assignment WHERE imported_at IS NULL OR imported_at <= '2126-01-10T00:00:00Z'::timestamptz) a
+    LEFT JOIN (SELECT * FROM exposure WHERE imported_at IS NULL OR imported_at <= '2126-01-10T00:00:00Z'::timestamptz) x ON x.unit_key = a.unit_key AND x.run_id = $1
+    WHERE a.run_id = $1) a WHERE a.exposed_at IS NOT NULL AND greatest(a.exposed_at, a.assigned_at) < $2::timestamptz AND a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM (SELECT * FROM assignment_conflict WHERE imported_at IS NULL OR imported_at <= '2126-01-10T00:00:00Z'::timestamptz) c WHERE run_id = $1) AND greatest(a.exposed_at, a.assigned_at) <= $3::timestamptz) unit
+LEFT JOIN (
+  SELECT DISTINCT unit_key FROM (
+    SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, coalesce(e.valid_from, e.occurred_at) > $8::timestamptz AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned
+    FROM event e JOIN (
+      SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
+        greatest(a.exposed_at, a.assigned_at) AS exposed
+      FROM (SELECT *, unit_key AS id FROM (
+          SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
+          FROM (SELECT * FROM assignment WHERE imported_at IS NULL OR imported_at <= '2126-01-10T00:00:00Z'::timestamptz) a
+          LEFT JOIN (SELECT * FROM exposure WHERE imported_at IS NULL OR imported_at <= '2126-01-10T00:00:00Z'::timestamptz) x ON x.unit_key = a.unit_key AND x.run_id = $1
+          WHERE a.run_id = $1) s) a
+      WHERE a.exposed_at IS NOT NULL AND greatest(a.exposed_at, a.assigned_at) < $6::timestamptz AND a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM (SELECT * FROM assignment_conflict WHERE imported_at IS NULL OR imported_at <= '2126-01-10T00:00:00Z'::timestamptz) c WHERE run_id = $1) AND greatest(a.exposed_at, a.assigned_at) <= $7::timestamptz) a ON a.id = e.unit_key
+    WHERE (e.type = 'purchase' OR e.type = '(moved purchase)' AND (e.valid_until > $4::timestamptz OR e.valid_until > $5::timestamptz)) AND (e.valid_from > $5::timestamptz) IS NOT TRUE AND e.received_at <= $9::timestamptz) seen
+  WHERE occurred_at >= exposed + $10::interval AND occurred_at < exposed + $11::interval
+) early ON early.unit_key = unit.unit_key
+GROUP BY 1;

@@ -1,0 +1,32 @@
+package content
+
+import "fmt"
+
+// scopeWarnings describes the cases in which the rules for which events count can distort a result.
+func (r Report) scopeWarnings() (warnings []string) {
+	for _, event := range r.UnevenTiming {
+		warnings = append(warnings, fmt.Sprintf("Events of the type %q precede the exposure more often in one treatment. These events do not count, which can look like "+
+			"an effect. Check whether a treatment reports its exposures later, and whether the events have only a date. To count them, use xpd report --tolerance 24h.", event))
+	}
+	for _, event := range r.EarlyEvents {
+		warnings = append(warnings, fmt.Sprintf("Over a quarter of the counted events of the type %q precede the exposure by less than a minute. If these events "+
+			"lead to the exposure, the treatment cannot affect them, and they make the lifts look smaller. To exclude them, use xpd report --tolerance 0s.", event))
+	}
+	for _, key := range r.RetriedFunnels {
+		warnings = append(warnings, "Some units complete the funnel "+key+" only in a later attempt, and their share depends on the treatment. These units do not count, "+
+			"because the window starts at a unit's first attempt, so a treatment that causes earlier attempts looks worse. Compare the funnel without a window too.")
+	}
+	for _, key := range r.WindowsWithoutData {
+		warnings = append(warnings, "The metric "+key+" counts units whose window began after the last event of its type, so its values are too low. "+
+			"Check whether the events still arrive. For a past experiment, select a date range that ends with the events.")
+	}
+	if r.UnevenMerges {
+		warnings = append(warnings, "The share of the units that sign in depends on the treatment. An account's events, such as purchases on another device, count "+
+			"only after its visitor's ID is merged, so a treatment with more sign-ins can lead without causing those events. Compare a metric that needs no account.")
+	}
+	if r.CountsPastItsEnd {
+		warnings = append(warnings, "All exposures were imported, and many counted events are from over a week after the last exposure. If the experiment had ended "+
+			"by then, these events dilute the effects. Select a date range that ends with the experiment, or give the metrics a window.")
+	}
+	return warnings
+}
