@@ -69,6 +69,7 @@ func newSQLStory(t *testing.T) sqlStory {
 	}
 	earlier := s.at.AddDate(0, 0, -2) // The queries omit the covariates if no unit has a history.
 	s.f.importEvents(t, purchase("blue0", earlier, 100, "EUR"), newRoundsEvent("blue0", earlier, 1))
+	s.f.importEvents(t, purchase("green0", s.at, 50, "EUR")) // A check runs only if some events lack a property.
 	e, err := s.f.Experiment(t.Context(), "button")
 	testkit.NoError(s.t, err)
 	s.oneExperiment = &oneExperiment{e}

@@ -77,3 +77,35 @@ func TestReport_warnsOfEventsThatOneTreatmentLoses(t *testing.T) {
 		expectText(s.t, s.readCurrentReport(), "events without a value in rounds depends on the treatment", `"purchase" precede the exposure more often in one treatment`)
 	})
 }
+
+func TestFilter_warnsOfAPropertyThatOneTreatmentLacks(t *testing.T) {
+	t.Parallel()
+	withMetrics := func(d *experiment.Definition) {
+		d.Metrics = []experiment.Metric{
+			{Key: "errors", Kind: experiment.MetricCount, Event: "request", Filter: `status >= 500`},
+			{Key: "statuses", Kind: experiment.MetricDistinct, Event: "request", Property: "status"},
+			{Key: "reported", Kind: experiment.MetricCount, Event: "request", Filter: `"status" in attributes`},
+			{Key: "coupons", Kind: experiment.MetricCount, Event: "request", Filter: `coupon == "500"`},
+		}
+	}
+	runOnBothEngines(t, withMetrics, func(s *story) {
+		var events []experiment.Event
+		for treatment, units := range map[string]map[string]int{"a": {"status": 200, "coupon": 20}, "b": {"status": 140, "coupon": 100}} {
+			for i, id := range s.exposeNewUnits(treatment, 200) {
+				e := newEvent(id, "request", s.now())
+				e.Properties = map[string]experiment.Value{}
+				for name, n := range units {
+					if i < n {
+						e.Properties[name] = experiment.StringValue("500")
+					}
+				}
+				events = append(events, e)
+			}
+		}
+		s.importEvents(s.t, events...)
+		r := s.readCurrentReport()
+		if expectText(s.t, r, "The metric errors reads the property status", "The metric statuses reads the property status"); len(r.Warnings) != 2 {
+			s.t.Errorf("the warnings are %q", r.Warnings)
+		}
+	})
+}

@@ -12,7 +12,7 @@ type DoubtfulCondition struct {
 	Metric   string `json:"metric"`
 	Event    string `json:"event"`
 	Property string `json:"property"`
-	Problem  string `json:"problem"`           // One of unknown_property, not_a_number, not_a_boolean, similar_value and several_currencies.
+	Problem  string `json:"problem"`           // One of unknown_property, not_a_number, not_a_boolean, similar_value, several_currencies and uneven_property.
 	Example  string `json:"example,omitempty"` // A value that the condition misses.
 }
 
@@ -24,6 +24,7 @@ const (
 	SimilarValue    = "similar_value"
 
 	SeveralCurrencies = "several_currencies"
+	UnevenProperty    = "uneven_property"
 )
 
 func (c DoubtfulCondition) warning() string {
@@ -33,6 +34,10 @@ func (c DoubtfulCondition) warning() string {
 	if c.Problem == SeveralCurrencies {
 		return fmt.Sprintf("The filter of %s compares %s with one number in several currencies, although the number is another amount of money in each. "+
 			"Add a condition on currency.", c.Metric, c.Property)
+	}
+	if c.Problem == UnevenProperty {
+		return fmt.Sprintf("The metric %s reads the property %s, which the %s events of one treatment lack more often. Such events do not count, which can "+
+			"look like an effect. Check whether a treatment omits or renames the property.", c.Metric, c.Property, c.Event)
 	}
 	consequence := map[string]string{
 		NotANumber:   "That is not a number, so the comparison treats the property as missing.",

@@ -69,6 +69,9 @@ func listConditions(m experiment.Metric) (conditions []eventCondition) {
 			conditions = append(conditions, eventCondition{&eventfilter.Filter{Operator: eventfilter.OneOf, Property: name, Texts: texts}, m.Event, false})
 		}
 	}
+	if m.Property != "" && !m.Kind.Traits().NeedsValue { // Other kinds count the events without a value.
+		conditions = append(conditions, eventCondition{&eventfilter.Filter{Operator: eventfilter.OneOf, Property: m.Property, Texts: []string{""}}, m.Event, false})
+	}
 	for _, f := range m.Filters() {
 		parts := parseRule(f.Rule).Conditions()
 		anyCurrency := !slices.ContainsFunc(parts, func(c *eventfilter.Filter) bool { return c.Property == "currency" })
@@ -106,6 +109,11 @@ FROM (SELECT DISTINCT `+check.events.propertyOrFieldSQL(q, c.Property)+` COLLATE
 		doubt.Problem, doubt.Example = problem, *rows[0].Example
 	case rows[0].Currencies > 1 && c.mixesCurrencies():
 		doubt.Problem = content.SeveralCurrencies
+	case rows[0].Known < rows[0].Texts && c.Operator != eventfilter.Present:
+		var isUneven bool
+		if isUneven, err = check.lacksPropertyUnevenly(ctx, c.Property); isUneven {
+			doubt.Problem = content.UnevenProperty
+		}
 	}
 	return doubt, err
 }

@@ -89,7 +89,7 @@ GROUP BY 1, 2`)
 }
 
 // FindUnevenTiming returns the event types of e's metrics that precede the exposure more often in one treatment. A treatment that reports
-// its exposures later loses such events. The test covers only one day, because a longer history would hide them.
+// its exposures later loses such events. The test covers only one day, because a longer history would hide them, and only the exposed IDs.
 func (s Scope) FindUnevenTiming(ctx context.Context, e experiment.Experiment) (types []string, err error) {
 	exposed, err := s.countExposed(ctx)
 	if err != nil {
@@ -103,7 +103,7 @@ func (s Scope) FindUnevenTiming(ctx context.Context, e experiment.Experiment) (t
 SELECT unit.cell, count(*) AS units, count(early.unit_key) AS matching
 FROM (`+unitCellsSQL(q, s)+`) unit
 LEFT JOIN (
-	SELECT DISTINCT unit_key FROM (`+exposedEventsSQL(q, s, eventFilter{event: event}, ``)+`) seen
+	SELECT DISTINCT unit_key FROM (`+exposedEventsSQL(q, s, eventFilter{event: event, isBaseline: true}, ``)+`) seen
 	WHERE occurred_at >= exposed + `+q.Arg(-24*time.Hour, "interval")+` AND occurred_at < exposed + `+q.Arg(-s.tolerance, "interval")+`
 ) early ON early.unit_key = unit.unit_key
 GROUP BY 1`)
@@ -129,4 +129,20 @@ func listDecisiveEvents(metrics []experiment.Metric) (types []string) {
 // unitCellsSQL selects the counted units with their cells.
 func unitCellsSQL(q *Query, s Scope) string {
 	return `SELECT a.unit_key, (` + cellSQL(q, s.strata, "a") + `)::smallint AS cell ` + fromExposedSQL(q, s)
+}
+
+// lacksPropertyUnevenly reports whether one treatment's events nearly always have a property, while another treatment's events often lack it.
+// Each unit has the same weight, because a unit's events are correlated.
+func (c filterCheck) lacksPropertyUnevenly(ctx context.Context, name string) (bool, error) {
+	q := c.scope.query()
+	shares, err := collectOnce[analysis.CellShare](ctx, c.scope, q, "count the units whose events lack a property", `
+SELECT treatment::smallint AS cell, count(*) AS units, round(sum(missing))::bigint AS matching
+FROM (
+	SELECT treatment, avg(CASE WHEN `+c.events.propertyOrFieldSQL(q, name)+` IS NULL THEN 1 ELSE 0 END) AS missing`+c.fromSQL(q)+`
+		AND (e.items_total <= 0) IS NOT TRUE
+	GROUP BY unit_key, treatment
+) unit
+GROUP BY 1`)
+	hasNearlyAll := func(s analysis.CellShare) bool { return s.Units >= 10*max(1, s.Matching) }
+	return slices.ContainsFunc(shares, hasNearlyAll) && analysis.AreSharesUneven(shares), err
 }

@@ -474,6 +474,27 @@ FROM (SELECT DISTINCT (CASE WHEN e.properties ->> $4::text IS NOT NULL THEN (CAS
       WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
     WHERE e.type = 'purchase') e WHERE NOT late AND occurred_at >= exposed + $6::interval) listed;
 
+-- $2 = device, $3 = device, $4 = -1m0s
+SELECT treatment::smallint AS cell, count(*) AS units, round(sum(missing))::bigint AS matching
+FROM (
+  SELECT treatment, avg(CASE WHEN (CASE WHEN e.properties ->> $2::text IS NOT NULL THEN (CASE jsonb_typeof(e.properties -> $3::text) WHEN 'number' THEN trim_scale((e.properties -> $3::text)::numeric)::text
+          ELSE e.properties ->> $3::text END) COLLATE "C" END) IS NULL THEN 1 ELSE 0 END) AS missing FROM (
+    SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.properties, e.value, e.items_total, e.discounts, e.currency
+    FROM event e JOIN (
+      SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
+        greatest(a.exposed_at, a.assigned_at) AS exposed
+      FROM (SELECT *, unit_key AS id FROM (
+          SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
+          FROM assignment a
+          LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
+          WHERE a.run_id = $1) s) a
+      WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
+    WHERE e.type = 'purchase') e WHERE NOT late AND occurred_at >= exposed + $4::interval
+    AND (e.items_total <= 0) IS NOT TRUE
+  GROUP BY unit_key, treatment
+) unit
+GROUP BY 1;
+
 -- $2 = 1h0m0s, $3 = rounds, $4 = -336h0m0s, $5 = -1m0s, $6 = rounds, $7 = -336h0m0s, $8 = -1m0s, $11 = 5m0s, $12 = 999.999ms, $13 = 5m0s, $14 = -1m0s, $15 = rounds, $16 = -336h0m0s, $17 = -1m0s
 SELECT unit.cell, count(*) AS units, count(retry.unit_key) AS matching
 FROM (SELECT a.unit_key, (a.treatment)::smallint AS cell FROM (

@@ -516,6 +516,27 @@ FROM (SELECT DISTINCT (CASE WHEN e.properties ->> $4::text IS NOT NULL THEN (CAS
       WHERE a.exposed_at IS NOT NULL AND greatest(a.exposed_at, a.assigned_at) < $8::timestamptz AND a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM (SELECT * FROM assignment_conflict WHERE imported_at IS NULL OR imported_at <= '2126-01-10T00:00:00Z'::timestamptz) c WHERE run_id = $1) AND greatest(a.exposed_at, a.assigned_at) <= $9::timestamptz) a ON a.id = e.unit_key
     WHERE (e.type = 'purchase' OR e.type = '(moved purchase)' AND (e.valid_until > $6::timestamptz OR e.valid_until > $7::timestamptz)) AND (e.valid_from > $7::timestamptz) IS NOT TRUE AND e.received_at <= $11::timestamptz) e WHERE NOT late AND occurred_at >= exposed + $12::interval) listed;
 
+-- $2 = device, $3 = device, $10 = -1m0s
+SELECT treatment::smallint AS cell, count(*) AS units, round(sum(missing))::bigint AS matching
+FROM (
+  SELECT treatment, avg(CASE WHEN (CASE WHEN e.properties ->> $2::text IS NOT NULL THEN (CASE jsonb_typeof(e.properties -> $3::text) WHEN 'number' THEN trim_scale((e.properties -> $3::text)::numeric)::text
+          ELSE e.properties ->> $3::text END) COLLATE "C" END) IS NULL THEN 1 ELSE 0 END) AS missing FROM (
+    SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, coalesce(e.valid_from, e.occurred_at) > $8::timestamptz AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.properties, e.value, e.items_total, e.discounts, e.currency
+    FROM event e JOIN (
+      SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
+        greatest(a.exposed_at, a.assigned_at) AS exposed
+      FROM (SELECT *, unit_key AS id FROM (
+          SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
+          FROM (SELECT * FROM assignment WHERE imported_at IS NULL OR imported_at <= '2126-01-10T00:00:00Z'::timestamptz) a
+          LEFT JOIN (SELECT * FROM exposure WHERE imported_at IS NULL OR imported_at <= '2126-01-10T00:00:00Z'::timestamptz) x ON x.unit_key = a.unit_key AND x.run_id = $1
+          WHERE a.run_id = $1) s) a
+      WHERE a.exposed_at IS NOT NULL AND greatest(a.exposed_at, a.assigned_at) < $6::timestamptz AND a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM (SELECT * FROM assignment_conflict WHERE imported_at IS NULL OR imported_at <= '2126-01-10T00:00:00Z'::timestamptz) c WHERE run_id = $1) AND greatest(a.exposed_at, a.assigned_at) <= $7::timestamptz) a ON a.id = e.unit_key
+    WHERE (e.type = 'purchase' OR e.type = '(moved purchase)' AND (e.valid_until > $4::timestamptz OR e.valid_until > $5::timestamptz)) AND (e.valid_from > $5::timestamptz) IS NOT TRUE AND e.received_at <= $9::timestamptz) e WHERE NOT late AND occurred_at >= exposed + $10::interval
+    AND (e.items_total <= 0) IS NOT TRUE
+  GROUP BY unit_key, treatment
+) unit
+GROUP BY 1;
+
 -- $11 = -1m0s
 WITH stray AS MATERIALIZED (
   SELECT e.order_id, coalesce(m.person, e.unit_key) AS person

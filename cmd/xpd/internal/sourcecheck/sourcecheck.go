@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"strings"
 	"sync"
 	"time"
 
@@ -65,12 +66,13 @@ func (c *Checker) ListProblems(ctx context.Context) []sourcehealth.Problem {
 // rows that are not loaded yet. The times in these rows are unknown. A file has the data since the file before it, so a period
 // starts at that earlier file, or else when the feed was created or resumed. $3 is the time of the last successful load, if known.
 const feedPeriodsSQL = `
-SELECT f.text, p.rows, p.until, least(p.modified, coalesce(
+SELECT f.text, p.empty_column, p.rows, p.until, least(p.modified, coalesce(
 	p.loaded_at, (SELECT max(least(modified, began)) FROM feed_file WHERE feed = f.id AND state = 'loaded' AND modified < p.modified),
 	(f.state ->> 'begun')::timestamptz))
 FROM feed f, LATERAL (
-	SELECT count(*), min(least(modified, at)), max(at), NULL::timestamptz FROM feed_reject WHERE feed = f.id GROUP BY at::date
-	UNION ALL SELECT 0, 'infinity', NULL, $3 WHERE $2) p (rows, modified, until, loaded_at)
+	SELECT coalesce(substring(reason FROM '^(.*) must not be empty$'), ''), count(*), min(least(modified, at)), max(at), NULL::timestamptz
+	FROM feed_reject WHERE feed = f.id GROUP BY at::date, 1
+	UNION ALL SELECT '', 0, 'infinity', NULL, $3 WHERE $2) p (empty_column, rows, modified, until, loaded_at)
 WHERE f.name = $1`
 
 func (c *Checker) listFeedProblems(ctx context.Context) (problems []sourcehealth.Problem, err error) {
@@ -92,10 +94,10 @@ func (c *Checker) readFeedProblems(ctx context.Context, f wire.Feed, isStalled b
 		loadedAt = &f.LastLoad.Began
 	}
 	type period struct {
-		Text  string
-		Rows  int64
-		Until *time.Time
-		Since time.Time
+		Text, EmptyColumn string
+		Rows              int64
+		Until             *time.Time
+		Since             time.Time
 	}
 	var periods []period
 	err = c.Feeds.DB.Read(ctx, func(ctx context.Context, conn *pgx.Conn) (err error) {
@@ -106,11 +108,14 @@ func (c *Checker) readFeedProblems(ctx context.Context, f wire.Feed, isStalled b
 	if err != nil || len(periods) == 0 {
 		return nil, err
 	}
-	destination, isUsed := describeDestination(periods[0].Text)
+	destination, unitColumn, isUsed := describeDestination(periods[0].Text)
 	if !isUsed {
 		return nil, nil
 	}
 	for _, found := range periods {
+		if found.EmptyColumn != "" && strings.EqualFold(found.EmptyColumn, unitColumn) { // A guest's row could count for no unit.
+			continue
+		}
 		p := destination
 		if p.Kind, p.Rows, p.Since = sourcehealth.FeedStalled, found.Rows, found.Since; found.Until != nil {
 			p.Kind, p.Until = sourcehealth.FeedRejected, *found.Until
@@ -120,15 +125,16 @@ func (c *Checker) readFeedProblems(ctx context.Context, f wire.Feed, isStalled b
 	return problems, nil
 }
 
-// describeDestination returns a problem with the subjects of a feed's definition. isUsed is false for a feed of attributes or a table.
-func describeDestination(text string) (p sourcehealth.Problem, isUsed bool) {
+// describeDestination returns a problem with the subjects of a feed's definition, and the column with its events' unit IDs. isUsed is
+// false for a feed of attributes or a table.
+func describeDestination(text string) (p sourcehealth.Problem, unitColumn string, isUsed bool) {
 	f, err := feed.Parse(text)
 	switch events := f.To.Events; {
 	case err != nil: // A later release has accepted the definition, so the feed may load any events.
 	case f.To.Assignments != nil:
 		p.IsExposure, p.Subjects = true, []string{f.To.Assignments.Experiment}
 	case events == nil:
-		return p, false
+		return p, "", false
 	case events.TypeColumn == "":
 		if events.Type != "" {
 			p.Subjects = append(p.Subjects, events.Type)
@@ -137,5 +143,8 @@ func describeDestination(text string) (p sourcehealth.Problem, isUsed bool) {
 			p.Subjects = append(p.Subjects, experiment.EventPurchase)
 		}
 	}
-	return p, true
+	if f.To.Events != nil {
+		unitColumn = f.To.Events.Unit
+	}
+	return p, unitColumn, true
 }

@@ -53,7 +53,11 @@ func TestChecker_followsAFeed(t *testing.T) {
 		t.Helper()
 		path, text, modified := filepath.Join(dir, fmt.Sprint(9-daysAgo, ".csv")), "user,at\n", time.Now().Add(time.Duration(-24*daysAgo)*time.Hour)
 		for i, at := range times {
-			text += fmt.Sprintf("u%d-%d,%s\n", daysAgo, i, at)
+			if at == "guest" {
+				text += "," + modified.Format(time.RFC3339) + "\n"
+			} else {
+				text += fmt.Sprintf("u%d-%d,%s\n", daysAgo, i, at)
+			}
 		}
 		testkit.NoError(t, os.WriteFile(path, []byte(text), 0o600))
 		testkit.NoError(t, os.Chtimes(path, modified, modified))
@@ -77,7 +81,7 @@ func TestChecker_followsAFeed(t *testing.T) {
 		}
 	}
 	good := now.Format(time.RFC3339)
-	load(5, good)
+	load(5, good, good, "guest")
 	expect()
 	load(4, "bad", "bad")
 	expect("stalled=false rows=2 [view] days=5", "stalled=true rows=0 [view] days=0")
