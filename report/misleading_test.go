@@ -245,3 +245,21 @@ func TestReport_warnsOfEventsLongAfterAnImportedExperiment(t *testing.T) {
 	s.advanceClock(time.Hour)
 	expectText(t, s.readCurrentReport(), "many counted events are from over a week after the last exposure")
 }
+
+func TestFunnel_warnsOfAFirstStepBeforeTheExposure(t *testing.T) {
+	t.Parallel()
+	s := newStory(t, withFunnel)
+	enter := func(lead time.Duration) content.Report {
+		var events []experiment.Event
+		for _, id := range s.exposeNewUnits("a", 50) {
+			events = append(events, newRoundsEvent(id, s.now().Add(-lead), 1))
+		}
+		s.importEvents(t, events...)
+		s.advanceClock(time.Hour)
+		return s.readCurrentReport()
+	}
+	if got := slices.Concat(enter(time.Second).EarlyFunnels, enter(24*time.Hour).EarlyFunnels); got != nil {
+		t.Errorf("a step that counts, or one from an earlier visit, gets a warning for %q", got)
+	}
+	expectText(t, enter(3*time.Minute), "Many units took the first step of the funnel bought shortly before their exposure")
+}

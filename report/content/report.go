@@ -45,6 +45,8 @@ type Report struct {
 	EarlyEvents []string `json:"early_events,omitempty"`
 	// The keys of the funnels whose window hides more completed later attempts in one treatment than in another.
 	RetriedFunnels []string `json:"retried_funnels,omitempty"`
+	// The keys of the funnels whose first step often precedes the exposure, and so does not count.
+	EarlyFunnels []string `json:"early_funnels,omitempty"`
 	// The event types that precede the exposure by up to a day more often in one treatment.
 	UnevenTiming []string `json:"uneven_timing,omitempty"`
 	// The run is an imported past experiment, and many of its counted events are from long after its last exposure.

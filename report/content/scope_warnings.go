@@ -12,6 +12,10 @@ func (r Report) scopeWarnings() (warnings []string) {
 		warnings = append(warnings, fmt.Sprintf("Over a quarter of the counted events of the type %q precede the exposure by less than a minute. If these events "+
 			"lead to the exposure, the treatment cannot affect them, and they make the lifts look smaller. To exclude them, use xpd report --tolerance 0s.", event))
 	}
+	for _, key := range r.EarlyFunnels {
+		warnings = append(warnings, "Many units took the first step of the funnel "+key+" shortly before their exposure, so the funnel counts them only if they repeat "+
+			"that step. Start the funnel with a step that follows the exposure.")
+	}
 	for _, key := range r.RetriedFunnels {
 		warnings = append(warnings, "Some units complete the funnel "+key+" only in a later attempt, and their share depends on the treatment. These units do not count, "+
 			"because the window starts at a unit's first attempt, so a treatment that causes earlier attempts looks worse. Compare the funnel without a window too.")

@@ -154,7 +154,7 @@ func send(t *testing.T, req *http.Request, accept ...string) *httptest.ResponseR
 	full.SuspectedDuplicates = []content.SuspectedDuplicates{{Events: 1, OtherBuyer: 1, Undiscounted: 1, Overruled: 1, Refunded: 1}}
 	full.SourceWarnings, full.OrderProblems, full.EarlyEvents, full.RetriedFunnels = []string{"w"}, []string{"p"}, []string{"e"}, []string{"f"}
 	full.UnevenMerges, full.WindowsWithoutData = true, []string{"m"}
-	full.UnevenTiming, full.CountsPastItsEnd = []string{"e"}, true
+	full.UnevenTiming, full.CountsPastItsEnd, full.EarlyFunnels = []string{"e"}, true, []string{"f"}
 	full.LookalikeIDs, full.StrayRefunds, full.SRM.EarlierDay = &content.LookalikeIDs{}, 1, "2026-01-31"
 	full.LateHistory = &content.LateHistory{Unadjusted: []string{"m"}, Baselines: []string{"m"}}
 	full.IgnoredCorrections, full.DoubtfulConditions = []content.IgnoredCorrection{{}}, []content.DoubtfulCondition{{Example: "t"}}

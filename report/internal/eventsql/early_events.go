@@ -38,3 +38,30 @@ func (s Scope) FindEarlyEvents(ctx context.Context, e experiment.Experiment) (ty
 	}
 	return types, err
 }
+
+// earlyEntriesSQL tests a sample of the run $1. A quarter of the units must have an event of the type $2 in the hour before the
+// exposure, but none within the tolerance $3.
+const earlyEntriesSQL = `
+SELECT count(*) FILTER (WHERE e.latest < exposed_at - $3::interval) > greatest(20, count(*) / 4) AS found FROM ` + exposureSampleSQL + ` unit_sample
+CROSS JOIN LATERAL (SELECT exposed_at FROM exposure WHERE unit_key = unit_sample.unit_key AND run_id = $1 OFFSET 0) x
+CROSS JOIN LATERAL (
+	SELECT max(occurred_at) AS latest FROM event
+	WHERE unit_key = unit_sample.unit_key AND occurred_at BETWEEN exposed_at - interval '1 hour' AND exposed_at AND type = $2
+) e`
+
+// FindEarlyFunnels returns the keys of the funnels whose first step often leads to the exposure, and so does not count.
+func (s Scope) FindEarlyFunnels(ctx context.Context, e experiment.Experiment) (keys []string, err error) {
+	for _, m := range analysis.MetricsOf(e) {
+		if !m.Kind.Traits().Steps {
+			continue
+		}
+		q := s.postgresQuery(s.Run, analysis.StepsOf(m)[0], s.tolerance)
+		row, err := collectOne[struct{ Found bool }](ctx, q, "look for a funnel's first step before the exposure", earlyEntriesSQL)
+		if err != nil {
+			return nil, err
+		} else if row.Found {
+			keys = append(keys, m.Key)
+		}
+	}
+	return keys, nil
+}

@@ -615,3 +615,11 @@ LEFT JOIN (
     HAVING min(attempt.occurred_at) + $2::interval <= done.entered AND max(attempt.occurred_at) + $2::interval > done.entered
 ) retry ON retry.unit_key = unit.unit_key
 GROUP BY unit.cell;
+
+-- $2 = rounds, $3 = 1m0s
+SELECT count(*) FILTER (WHERE e.latest < exposed_at - $3::interval) > greatest(20, count(*) / 4) AS found FROM (SELECT unit_key FROM (SELECT unit_key, run_id FROM exposure ORDER BY unit_key, run_id LIMIT 100000) low WHERE run_id = $1 LIMIT 1000) unit_sample
+CROSS JOIN LATERAL (SELECT exposed_at FROM exposure WHERE unit_key = unit_sample.unit_key AND run_id = $1 OFFSET 0) x
+CROSS JOIN LATERAL (
+  SELECT max(occurred_at) AS latest FROM event
+  WHERE unit_key = unit_sample.unit_key AND occurred_at BETWEEN exposed_at - interval '1 hour' AND exposed_at AND type = $2
+) e;
