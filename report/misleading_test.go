@@ -61,7 +61,7 @@ func TestReport_warnsIfATreatmentMovesBuyersToAnotherCurrency(t *testing.T) {
 	s.advanceClock(time.Hour)
 	s.moveToState(experiment.StateStopped)
 	r := s.readCurrentReport()
-	expectText(t, r, "However, the treatments differ in the currencies that their buyers pay in, and this result covers only EUR",
+	expectText(t, r, "This result covers only EUR, and the treatments differ in the currencies that their buyers pay in",
 		"The filter of large compares items_total with one number in several currencies")
 	if len(r.DoubtfulConditions) != 1 || !slices.Contains(r.Gist().Troubles, "buyers moved between currencies") {
 		t.Errorf("the doubtful conditions are %v, and the summary's problems are %q", r.DoubtfulConditions, r.Gist().Troubles)

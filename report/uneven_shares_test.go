@@ -66,6 +66,7 @@ func TestReport_warnsOfEventsThatOneTreatmentLoses(t *testing.T) {
 			s.advanceClock(time.Hour)
 		}
 		s.recordPurchases(start.Add(-30*24*time.Hour), slices.Concat(a, b)...)
+		s.recordPurchases(start.Add(-3*24*time.Hour), slices.Concat(a, b)...) // With these purchases, the balance check passes.
 		s.recordPurchases(start.Add(-5*time.Minute), slices.Concat(a[:30], b[:20])...)
 		play(new(1.0), slices.Concat(a, b))
 		play(nil, slices.Concat(a[:20], b[:30]))

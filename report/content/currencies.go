@@ -24,7 +24,7 @@ func (m Metric) currencyCaveat() string {
 	if !m.CurrenciesDiffer {
 		return ""
 	}
-	return " However, the treatments differ in the currencies that their buyers pay in, and this result covers only " + m.Currency + "."
+	return " This result covers only " + m.Currency + ", and the treatments differ in the currencies that their buyers pay in."
 }
 
 // currencyWarnings returns one warning for all metrics whose buyers have moved between currencies, or no warning.

@@ -5,6 +5,9 @@ import "fmt"
 // scopeWarnings describes the cases in which the rules for which events count can distort a result.
 func (r Report) scopeWarnings() (warnings []string) {
 	for _, event := range r.UnevenTiming {
+		if r.Checks.hasPreExposureBias() {
+			break // The warning of the balance check describes the same events and names both possible causes.
+		}
 		warnings = append(warnings, fmt.Sprintf("Events of the type %q precede the exposure more often in one treatment. These events do not count, which can look like "+
 			"an effect. Check whether a treatment reports its exposures later, and whether the events have only a date. To count them, use xpd report --tolerance 24h.", event))
 	}
