@@ -15,6 +15,8 @@ type checkpoint struct {
 	Input  inputID `json:"input"`
 	Import string  `json:"import"` // the column mapping and format, as JSON
 
+	Destination string `json:"destination,omitempty"` // Options.Destination
+
 	Line         int64 `json:"line"`          // the last line that has been stored or rejected
 	RejectsBytes int64 `json:"rejects_bytes"` // the size of the rejects file after that line
 	Result
@@ -23,7 +25,8 @@ type checkpoint struct {
 // errCheckpointMismatch means that a checkpoint belongs to another input or to other options.
 var errCheckpointMismatch = errors.New("is the checkpoint of another import: the input file or the flags have changed")
 
-// loadCheckpoint reads the checkpoint at path, which must match want. It returns want if the file does not exist.
+// loadCheckpoint reads the checkpoint at path, which must match want. It returns want if the file does not exist,
+// or if the checkpoint describes the progress at another destination.
 func loadCheckpoint(path string, want checkpoint) (checkpoint, error) {
 	text, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -38,6 +41,9 @@ func loadCheckpoint(path string, want checkpoint) (checkpoint, error) {
 	}
 	if s.Input != want.Input || s.Import != want.Import {
 		return checkpoint{}, fmt.Errorf("%s %w; use --restart to start over", path, errCheckpointMismatch)
+	}
+	if s.Destination != want.Destination {
+		return want, nil
 	}
 	return s, nil
 }

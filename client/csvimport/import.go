@@ -37,6 +37,10 @@ type Options struct {
 	Restart   bool           // ignore any checkpoint and start over
 	Progress  func(Progress) // if set, called after each batch
 
+	// Destination identifies where the rows are stored, such as the servers' addresses. An interrupted import resumes
+	// only with the same value, and otherwise starts over, because another destination lacks the earlier lines.
+	Destination string
+
 	Format  Format       // overrides the detection of the file's format
 	DryRun  bool         // send nothing and write no file
 	Preview func(Line)   // if set, called for each line of a dry run
@@ -297,7 +301,7 @@ func (im *importer[R]) resume() error {
 	if im.o.Format != (Format{}) {
 		mapping = append(mapping, format...)
 	}
-	im.state = checkpoint{Input: im.src.id, Import: string(mapping)}
+	im.state = checkpoint{Input: im.src.id, Import: string(mapping), Destination: im.o.Destination}
 	if im.o.Restart {
 		if err := im.removeCheckpoint(); err != nil {
 			return err

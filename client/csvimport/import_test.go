@@ -248,6 +248,23 @@ func TestImport_resumes(t *testing.T) {
 	}
 }
 
+func TestImport_startsOverForAnotherDestination(t *testing.T) {
+	t.Parallel()
+	o := writeInput(t, numberedCSV(100))
+	o.BatchRows, o.Destination = 7, "staging"
+	staging, production := newMemoryService(), newMemoryService()
+	staging.failAt = 5
+	if _, err := csvimport.ImportAssignments(t.Context(), staging, o, gateAssignments()); !errors.Is(err, errLost) {
+		t.Fatal(err)
+	}
+	o.Destination = "production"
+	got, err := csvimport.ImportAssignments(t.Context(), production, o, gateAssignments())
+	wantResult(t, got, err, csvimport.Result{Lines: 100, Rejected: 10, Inserted: 90})
+	if len(production.treatments) != 90 {
+		t.Errorf("the second destination has %d assignments, want 90", len(production.treatments))
+	}
+}
+
 func TestImport_mismatchedCheckpoint(t *testing.T) {
 	t.Parallel()
 	o := writeInput(t, numberedCSV(20))

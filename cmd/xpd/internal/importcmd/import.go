@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"strings"
 	"time"
 	_ "time/tzdata" // time zones by name, also on a host without them
 
@@ -85,6 +86,9 @@ func (c *importAssignmentsCmd) Run(ctx context.Context, s command.Streams) error
 			"If the units were exposed at other times, import them with --assigned-at-column or --assigned-at, now or later"
 	}
 	return c.runImport(ctx, s, importKind{"assignments", warning}, func(ctx context.Context, sender batchSender, o csvimport.Options) (csvimport.Result, error) {
+		if !o.DryRun {
+			o.Destination += " " + sender.describeRun(ctx, c.Experiment)
+		}
 		return csvimport.ImportAssignments(ctx, sender, o, csvimport.Assignments{
 			Experiment: c.Experiment, UnitType: c.unitType(), UnitColumn: c.UnitColumn, TreatmentColumn: c.TreatmentColumn,
 			AssignedAtColumn: c.AssignedAtColumn, AssignedAt: c.AssignedAt, NoExposure: c.NoExposure,
@@ -172,7 +176,7 @@ func (f importFlags) runImport(
 	display.Warn(s.Err, kind.warning)
 	display.Warn(s.Err, f.unitTypeWarning(ctx, c, kind.name == "events"))
 	p := newProgress(s.Err, kind.name)
-	o.Progress = p.show
+	o.Progress, o.Destination = p.show, strings.Join(conn.Servers, ",")
 	result, err := run(ctx, batchSender{c, f.Timeout}, o)
 	p.end()
 	if err != nil {
@@ -227,6 +231,18 @@ func (f importFlags) print(w io.Writer, kind string, r csvimport.Result) error {
 type batchSender struct {
 	c       *client.Client
 	timeout time.Duration
+}
+
+// describeRun identifies the experiment's current run, which receives the imported assignments. It returns "" if the
+// run is unknown, in which case the import itself reports the cause.
+func (s batchSender) describeRun(ctx context.Context, key string) string {
+	ctx, cancel := context.WithTimeout(ctx, min(s.timeout, 5*time.Second))
+	defer cancel()
+	e, err := s.c.Experiment(ctx, key)
+	if err != nil || e.Run == nil {
+		return ""
+	}
+	return e.Run.StartedAt.UTC().Format(time.RFC3339Nano)
 }
 
 // ImportAssignments implements csvimport.AssignmentSender.
