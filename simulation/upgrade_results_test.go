@@ -236,12 +236,19 @@ func (f format2) readReports(ctx context.Context) map[string]any {
 		"kinds/report", "kinds/report?baseline=green", "planned/report", "strata/report", "stopped/report", "live/report", "live/report?by=device",
 	} {
 		report := f.send(ctx, "GET /v1/experiments/"+path)
-		if warnings, ok := report["warnings"].([]any); ok { // The load's purchases name another unit type, of which no release warned.
-			report["warnings"] = slices.DeleteFunc(warnings, func(w any) bool { return strings.Contains(fmt.Sprint(w), "name a unit of the type user") })
+		if warnings, ok := report["warnings"].([]any); ok {
+			report["warnings"] = slices.DeleteFunc(warnings, isNewWarning)
 		}
 		reports[path] = report
 	}
 	return reports
+}
+
+// isNewWarning reports whether w is a correct warning about the test's data that no release gave. The load's purchases name
+// another unit type, and the cap of the metric discounts limits over a third of the units.
+func isNewWarning(w any) bool {
+	text := fmt.Sprint(w)
+	return strings.Contains(text, "name a unit of the type user") || strings.HasPrefix(text, "The cap of discounts limits")
 }
 
 // checkCoverage checks that the released reports have the features that the test is meant to compare.
