@@ -204,6 +204,7 @@ func (s sqlStory) freezePlanned() {
 	s.e.PlannedUnits, s.e.Metrics = 100, []experiment.Metric{{Key: "conversion", Kind: experiment.MetricConversion, Event: "rounds"}}
 	s.e.Run.StoppedAt = time.Now()
 	testkit.Must(s.f.pool.Exec(s.t.Context(), `DELETE FROM frozen_result; UPDATE assignment SET assigned_at = '2026-01-10T00:00:00Z'`))(s.t)
+	testkit.Must(s.f.pool.Exec(s.t.Context(), `INSERT INTO input_change SELECT 'retractions', id, 'infinity' FROM run`))(s.t)
 	testkit.Must(report.Archive{DB: s.db, Experiments: s, Now: time.Now}.Prepare(s.t.Context(), []string{"2026-01"}))(s.t)
 	s.log.checkGolden(s.t, "freeze_planned")
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/experiment/pgstore/internal/tables"
@@ -50,7 +51,11 @@ UPDATE event SET type = '(purchase)' WHERE id = ANY (ARRAY(SELECT id FROM total)
 func (s *Store) VoidEvent(ctx context.Context, id experiment.EventID) error {
 	err := pgtx.Write(ctx, s.db, func(ctx context.Context, tx pgx.Tx) error {
 		var b pgx.Batch
-		b.Queue(voidSQL, [16]byte(id))
+		var isNew bool
+		b.Queue(voidSQL, [16]byte(id)).Exec(func(tag pgconn.CommandTag) error {
+			isNew = tag.RowsAffected() > 0
+			return nil
+		})
 		b.Queue(voidCopiesSQL, [16]byte(id), experiment.ClockSkew)
 		b.Queue(voidCancellationsSQL, [16]byte(id))
 		if err := tx.SendBatch(ctx, &b).Close(); err != nil {
@@ -64,7 +69,10 @@ func (s *Store) VoidEvent(ctx context.Context, id experiment.EventID) error {
 		if err != nil {
 			return err
 		}
-		if err := inputs.RecordEvents(ctx, tx); err != nil {
+		if err = inputs.RecordEvents(ctx, tx); err == nil && isNew {
+			err = inputs.RecordVoidedEvent(ctx, tx, id, experiment.ClockSkew)
+		}
+		if err != nil {
 			return err
 		}
 		_, err = tx.Exec(ctx, tables.AwaitStandbysSQL) // Wait even if the event was already void.

@@ -26,6 +26,9 @@ const (
 	Attributes  Kind = "attributes"  // the subject is the name of an attribute
 	Exclusions  Kind = "exclusions"
 	Erasures    Kind = "erasures" // the subject is the name of an attribute that an erased user had, or empty
+	// Retractions are voided events and changed exclusions, and the subject is a run. They outdate the run's interim analyses, which
+	// ignore all other changes.
+	Retractions Kind = "retractions"
 )
 
 // Input is data that a result depends on.
@@ -67,9 +70,11 @@ func Observe(ctx context.Context, tx pgx.Tx, list []Input) (seen []Input, change
 }
 
 // PruneSQL returns a statement that deletes the changes that are older than the interval $1, which must exceed the duration of any
-// computation. It keeps the latest change that each result lacks. results is a query with the column inputs for all results.
+// computation. It keeps the latest change that each result lacks, and the retractions of runs with interim analyses. results is a query
+// with the column inputs for all results.
 func PruneSQL(results string) string {
 	return `
 DELETE FROM input_change WHERE at < now() - $1::interval
+	AND (kind <> '` + string(Retractions) + `' OR subject NOT IN (SELECT run_id::text FROM interim_analysis))
 	AND no NOT IN (SELECT change_no FROM (` + results + `) result, missed_changes(inputs) WHERE change_no IS NOT NULL)`
 }

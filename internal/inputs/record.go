@@ -67,6 +67,24 @@ func RecordExclusions(ctx context.Context, tx pgx.Tx) error {
 	return record(ctx, tx, Exclusions, `SELECT '', '-infinity' WHERE EXISTS (`+loggedSQL+` = 'o')`)
 }
 
+// RecordVoidedEvent records a retraction for each run of the event's user. It covers the event's copies, which can be earlier by skew.
+func RecordVoidedEvent(ctx context.Context, tx pgx.Tx, id [16]byte, skew time.Duration) error {
+	return recordRetraction(ctx, tx, `SELECT unit_key, least(valid_from, occurred_at) - $3::interval FROM event WHERE id = $2`, id, skew)
+}
+
+// RecordChangedExclusion records a retraction for each run of the unit's user.
+func RecordChangedExclusion(ctx context.Context, tx pgx.Tx, unit [16]byte) error {
+	return recordRetraction(ctx, tx, `SELECT $2::uuid, '-infinity'::timestamptz`, unit)
+}
+
+// recordRetraction takes a query for a unit's key and the time of the earliest retracted data.
+func recordRetraction(ctx context.Context, tx pgx.Tx, query string, args ...any) error {
+	return record(ctx, tx, Retractions, `
+SELECT a.run_id::text, since FROM (`+query+`) retracted (unit_key, since)
+JOIN assignment a ON a.unit_key = ANY (ARRAY(
+	SELECT other.unit_key FROM alias own JOIN alias other USING (person) WHERE own.unit_key = retracted.unit_key) || retracted.unit_key)`, args...)
+}
+
 // RecordRecovery records that lost writes were recovered. Like an exclusion, such a write can change any result.
 func RecordRecovery(ctx context.Context, tx pgx.Tx) error {
 	return record(ctx, tx, Exclusions, `SELECT '', '-infinity'`)

@@ -23,8 +23,10 @@ type InterimAnalysis struct {
 
 	// Until is the end of the follow-up period. It is zero in a legacy analysis, whose events end at At.
 	Until time.Time `json:"until,omitzero"`
-	// Final is set once the analysis will never be evaluated again. Until then, its data may be incomplete.
+	// Final is set once late data no longer change the analysis. Until then, its data may be incomplete.
 	Final bool `json:"final,omitempty"`
+	// Retraction is the number of the run's latest voided event or changed exclusion that the analysis accounts for.
+	Retraction int64 `json:"retraction,omitempty"`
 	// The first and the latest time at which the analysis was evaluated.
 	FirstEvaluated time.Time `json:"first_evaluated,omitzero"`
 	LastEvaluated  time.Time `json:"last_evaluated,omitzero"`
@@ -53,7 +55,7 @@ type Interim struct {
 	Stop *InterimAnalysis
 }
 
-// Final returns the analyses that will never be evaluated again.
+// Final returns the analyses that late data no longer change.
 func (in Interim) Final() []InterimAnalysis {
 	return slices.DeleteFunc(slices.Clone(in.Analyses), func(l InterimAnalysis) bool { return !l.Final })
 }

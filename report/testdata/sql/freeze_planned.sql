@@ -240,6 +240,8 @@ SELECT EXISTS (SELECT 1 FROM exposure WHERE run_id = $1 AND imported_at > $2::ti
       WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1) AND greatest(a.exposed_at, a.assigned_at) <= $4::timestamptz) a ON a.id = e.unit_key
     WHERE true AND e.received_at > $2::timestamptz) seen WHERE NOT late) AS received;
 
+DELETE FROM interim_analysis a WHERE run_id = $1 AND basis = $2 AND EXISTS (SELECT FROM input_change c WHERE c.kind = 'retractions' AND c.subject = $1::integer::text AND c.no <= $3 AND c.no > coalesce((a.analysis ->> 'retraction')::bigint, 0) AND c.since <= coalesce(a.analysis ->> 'until', a.analysis ->> 'at')::timestamptz);
+
 INSERT INTO interim_analysis AS stored (run_id, basis, no, final, analysis)
 SELECT $1, $2, (look ->> 'no')::smallint, look ? 'final', look FROM jsonb_array_elements($3::jsonb) look
 ON CONFLICT (run_id, basis, no) DO UPDATE SET final = excluded.final, analysis = excluded.analysis WHERE NOT stored.final;

@@ -1,6 +1,9 @@
 SELECT (SELECT jsonb_agg(analysis ORDER BY no) FROM interim_analysis WHERE run_id = $1 AND basis = $2),
   (SELECT upgraded_at FROM legacy_plan WHERE run_id = $1);
 
+SELECT (SELECT coalesce(max(c.no), 0) FROM input_change c WHERE c.kind = 'retractions' AND c.subject = $1::integer::text),
+  ARRAY(SELECT a.no FROM interim_analysis a WHERE run_id = $1 AND basis = $2 AND EXISTS (SELECT FROM input_change c WHERE c.kind = 'retractions' AND c.subject = $1::integer::text AND c.no > coalesce((a.analysis ->> 'retraction')::bigint, 0) AND c.since <= coalesce(a.analysis ->> 'until', a.analysis ->> 'at')::timestamptz));
+
 SELECT reached AS "at", last_exposure, units
 FROM (
   SELECT reached, max(exposed) AS last_exposure, count(*) AS joined, (sum(count(*)) OVER (ORDER BY reached))::bigint AS units
