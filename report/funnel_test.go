@@ -166,3 +166,45 @@ func TestFunnel_countsExcludedEventsOfTheLastStep(t *testing.T) {
 		}
 	})
 }
+
+// Many exports drop the fraction of a second, so a step from a file can seem to precede the step that led to it.
+func TestFunnel_stepInWholeSeconds(t *testing.T) {
+	t.Parallel()
+	withSteps := func(d *experiment.Definition) {
+		d.Metrics[0].Kind, d.Metrics[0].Steps = experiment.MetricFunnel, &experiment.Steps{"rounds", "basket"}
+	}
+	runOnBothEngines(t, withSteps, func(s *story) {
+		for _, milliseconds := range [][3]time.Duration{{1700, 1800, 1000}, {1700, 1000, 1000}, {1700, 1800, 0}, {1700, 1000, 1500}, {1700, 1600, 3000}} {
+			id := s.exposeNewUnits("a", 1)[0]
+			at := func(step int) time.Time { return s.now().Add(milliseconds[step] * time.Millisecond) }
+			s.importEvents(s.t, newRoundsEvent(id, at(0), 1), experiment.Event{Unit: unit(id), Type: "basket", OccurredAt: at(1)}, purchase(id, at(2), 100, "EUR"))
+		}
+		s.advanceClock(time.Hour)
+		if got := s.expectReport("2/5 0/0").Metrics[0].Results[0].Steps; !slices.Equal(got, []int64{5, 4, 2}) {
+			s.t.Errorf("the steps are %v", got)
+		}
+	})
+}
+
+func TestReport_namesAMisspelledStepOrDenominator(t *testing.T) {
+	t.Parallel()
+	withTypos := func(d *experiment.Definition) {
+		d.Metrics = []experiment.Metric{
+			{Key: "first", Kind: experiment.MetricFunnel, Steps: &experiment.Steps{"ronds"}, Event: "purchase"},
+			{Key: "middle", Kind: experiment.MetricFunnel, Steps: &experiment.Steps{"rounds", "ronds"}, Event: "purchase"},
+			{Key: "last", Kind: experiment.MetricFunnel, Steps: &experiment.Steps{"rounds"}, Event: "ronds"},
+			{Key: "ratio", Kind: experiment.MetricCount, Event: "purchase", Per: "ronds"},
+		}
+	}
+	runOnBothEngines(t, withTypos, func(s *story) {
+		s.enterFunnel(s.exposeNewUnits("a", 20), s.exposeNewUnits("b", 20))
+		s.advanceClock(time.Hour)
+		history := testkit.Must(s.History(s.t.Context(), "button", content.HistoryQuery{}))(s.t)
+		for i, m := range s.readCurrentReport().Metrics {
+			const want = `no event "ronds" was ever received; the known event types are rounds, purchase`
+			if m.Problem != want || history.Metrics[i].Problem != want {
+				s.t.Errorf("%s has the problem %q, and in the history %q", m.Metric, m.Problem, history.Metrics[i].Problem)
+			}
+		}
+	})
+}

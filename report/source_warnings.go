@@ -97,9 +97,7 @@ func (r *Reporter) addSourceTroubles(ctx context.Context, summaries []content.Gi
 func (r *Reporter) selectSourceProblems(ctx context.Context, problems []sourcehealth.Problem, e experiment.Experiment, s Settings) []sourcehealth.Problem {
 	var eventTypes []string
 	for _, m := range analysis.MetricsOf(e) {
-		if eventTypes = append(eventTypes, m.Event, m.Per); m.Steps != nil {
-			eventTypes = append(eventTypes, *m.Steps...)
-		}
+		eventTypes = append(eventTypes, analysis.EventTypesOf(m)...)
 	}
 	end := listInputs(*e.Run, s)[0].Until
 	var start time.Time // read on demand

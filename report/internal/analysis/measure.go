@@ -127,11 +127,7 @@ func (d *Design) measureResults(ctx context.Context, s Source, m experiment.Metr
 		return out, err
 	}
 	isCounted := func(r SumsRow) bool { return r.Counted > 0 }
-	isFound := SumsRow.Found
-	if m.Kind.Traits().Steps { // Excluded events of the last step do not show that the first step was ever received.
-		isFound = isCounted
-	}
-	if !slices.ContainsFunc(rows, isFound) {
+	if mayLackAType(m, rows) {
 		if out.Problem, err = s.NeverReceived(ctx, m); err != nil {
 			return out, err
 		}
@@ -145,6 +141,15 @@ func (d *Design) measureResults(ctx context.Context, s Source, m experiment.Metr
 	metricMethod.weighsByExposure = weighsByExposure(s, m)
 	err = d.addResults(&out, metricMethod, currencies(m, rows), rows, caps, arms)
 	return out, err
+}
+
+// mayLackAType reports whether the rows leave open that one of m's event types was never received.
+func mayLackAType(m experiment.Metric, rows []SumsRow) bool {
+	if m.Kind.Traits().Steps {
+		return !slices.ContainsFunc(rows, func(r SumsRow) bool { return r.Counted > 0 && r.CurrencyCode() == strconv.Itoa(len(StepsOf(m))) })
+	}
+	lacksDenominator := m.Per != "" && m.Per != m.Event && !slices.ContainsFunc(rows, func(r SumsRow) bool { return r.Others > 0 })
+	return lacksDenominator || !slices.ContainsFunc(rows, SumsRow.Found)
 }
 
 func unknownKindProblem(m experiment.Metric) string {

@@ -60,6 +60,17 @@ func OnDays(m experiment.Metric, day, days int) experiment.Metric {
 // StepsOf returns the event types of a funnel's steps, in order.
 func StepsOf(m experiment.Metric) []string { return append(slices.Clone(*m.Steps), m.Event) }
 
+// EventTypesOf returns the event types that m reads: the steps of a funnel, the event, and the denominator.
+func EventTypesOf(m experiment.Metric) []string {
+	switch {
+	case m.Steps != nil:
+		return StepsOf(m)
+	case m.Per != "":
+		return []string{m.Event, m.Per}
+	}
+	return []string{m.Event}
+}
+
 // Hours converts a number of hours, such as a window boundary, to a duration.
 func Hours(n float64) time.Duration { return time.Duration(n * float64(time.Hour)) }
 

@@ -55,7 +55,7 @@ type metricSource interface {
 
 // causeSource explains why a metric is empty.
 type causeSource interface {
-	// NeverReceived returns an explanation if no event of m's type was ever received, and otherwise "".
+	// NeverReceived returns an explanation if one of m's event types was never received, and otherwise "".
 	NeverReceived(ctx context.Context, m experiment.Metric) (string, error)
 	// ExplainFilter returns an explanation if the units have events for m, but m's filter excludes all of them. Otherwise it returns "".
 	ExplainFilter(ctx context.Context, m experiment.Metric) (string, error)

@@ -149,6 +149,11 @@ func (q *Query) hourSQL(at string) string {
 	return q.choose(`date_bin('1 hour', `+at+`, 'epoch')`, `epoch_us(date_trunc('hour', make_timestamp(`+at+`)))`)
 }
 
+// secondSQL rounds a time down to a full second.
+func (q *Query) secondSQL(at string) string {
+	return q.choose(`date_bin('1 second', `+at+`, 'epoch')`, `(`+at+` - `+at+` % 1000000)`)
+}
+
 // matchesSQL returns the condition that the event e has all the given properties, with values that print like the given values.
 func (q *Query) matchesSQL(where experiment.Conditions) string {
 	conditions := []string{`e.properties IS NOT NULL`}

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/report/internal/analysis"
 )
 
 // typesSQL selects the event types among up to a million events, which is all events in most installations, plus the
@@ -25,20 +26,22 @@ SELECT ARRAY(
 
 // NeverReceived implements analysis.Source.
 func (v View) NeverReceived(ctx context.Context, m experiment.Metric) (string, error) {
-	return v.MissingType(ctx, m.Event)
+	return v.MissingType(ctx, analysis.EventTypesOf(m)...)
 }
 
-// MissingType returns an explanation if no event of a type was received, and otherwise "". Without the explanation, a
+// MissingType returns an explanation for the first of the types that was never received, and otherwise "". Without the explanation, a
 // wrong event type would look like a treatment on which nobody converts. Callers use it when no exposed unit has such
 // an event.
-func (v View) MissingType(ctx context.Context, eventType string) (string, error) {
+func (v View) MissingType(ctx context.Context, wanted ...string) (string, error) {
 	types, readAllEvents, err := v.listTypes(ctx)
 	if err != nil {
 		return "", err
 	}
-	if slices.Contains(types, eventType) {
+	i := slices.IndexFunc(wanted, func(eventType string) bool { return !slices.Contains(types, eventType) })
+	if i < 0 {
 		return "", nil
 	}
+	eventType := wanted[i]
 	text := fmt.Sprintf("no event %q was ever received", eventType)
 	if !readAllEvents {
 		text = fmt.Sprintf("no exposed unit had an event %q, and a sample of a million events contains no event of that type", eventType)

@@ -35,7 +35,7 @@ func lastStepTalliesSQL(q *Query, s Scope, m experiment.Metric) string {
 // stepsSQL selects each step that a unit reached, and when. A step uses the first event of its type that is not earlier
 // than the previous step and was not used for another step. The metric's where and filter apply to the last step. The
 // column entered is the time from which the step counts. Within the query, began is the time of the first step, and used lists
-// the IDs of the events that earlier steps have taken.
+// the IDs of the events that earlier steps have taken. A timestamp in whole seconds stands for any time within its second.
 //
 // With a window, all steps of a unit count only once that window has closed, so that a faster treatment has no advantage. The first
 // step can precede the exposure by the tolerance, and must then wait until Mature counts the unit.
@@ -65,11 +65,11 @@ func stepsSQL(q *Query, s Scope, m experiment.Metric) string {
 		GROUP BY unit_key, treatment`+closed+`)`)
 		} else {
 			with = append(with, fmt.Sprintf(`step%d AS (
-		SELECT s.unit_key, s.treatment, s.exposed, min(e.occurred_at) AS reached, s.began, bool_and(e.unsigned) AS unsigned,
+		SELECT s.unit_key, s.treatment, s.exposed, greatest(s.reached, min(e.occurred_at)) AS reached, s.began, bool_and(e.unsigned) AS unsigned,
 			array_cat(s.used, %s) AS used
 		FROM step%d s JOIN (%s) e ON e.unit_key = s.unit_key AND e.treatment = s.treatment
-		WHERE e.occurred_at >= s.reached%s
-		GROUP BY s.unit_key, s.treatment, s.exposed, s.began, s.used)`, i+1, used, i, events, window+unused))
+		WHERE (e.occurred_at >= s.reached OR e.occurred_at = %s)%s
+		GROUP BY s.unit_key, s.treatment, s.exposed, s.reached, s.began, s.used)`, i+1, used, i, events, q.secondSQL(`s.reached`), window+unused))
 		}
 		reached = append(reached, fmt.Sprintf(`SELECT unit_key, treatment, %d AS step, %s AS entered, unsigned FROM step%d`, i+1, entered, i+1))
 	}

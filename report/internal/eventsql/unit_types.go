@@ -47,9 +47,7 @@ func (s Scope) ListUnitTypes(ctx context.Context, eventType string, from, to tim
 // listEventTypes returns the event types that e's metrics read, in alphabetical order.
 func listEventTypes(e experiment.Experiment) (types []string) {
 	for _, m := range analysis.MetricsOf(e) {
-		if types = append(types, m.Event, m.Per); m.Steps != nil {
-			types = append(types, *m.Steps...)
-		}
+		types = append(types, analysis.EventTypesOf(m)...)
 	}
 	return slices.Compact(slices.Sorted(slices.Values(types)))
 }

@@ -101,7 +101,7 @@ FROM (
                       WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
                     WHERE e.type = $5::text AND e.occurred_at >= a.exposed + $6::interval) seen WHERE NOT late AND occurred_at >= exposed + $7::interval) own) e
               GROUP BY unit_key, treatment HAVING greatest(min(exposed), min(occurred_at)) < $4::timestamptz), step2 AS (
-              SELECT s.unit_key, s.treatment, s.exposed, min(e.occurred_at) AS reached, s.began, bool_and(e.unsigned) AS unsigned,
+              SELECT s.unit_key, s.treatment, s.exposed, greatest(s.reached, min(e.occurred_at)) AS reached, s.began, bool_and(e.unsigned) AS unsigned,
                 array_cat(s.used, NULL::uuid[]) AS used
               FROM step1 s JOIN (SELECT * FROM (
                   SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.id
@@ -115,9 +115,9 @@ FROM (
                         WHERE a.run_id = $1) s) a
                     WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
                   WHERE e.type = $8::text AND e.occurred_at >= a.exposed + $9::interval) seen WHERE NOT late AND occurred_at >= exposed + $10::interval) e ON e.unit_key = s.unit_key AND e.treatment = s.treatment
-              WHERE e.occurred_at >= s.reached AND e.occurred_at < s.began + $3::interval AND array_position(s.used, e.id) IS NULL
-              GROUP BY s.unit_key, s.treatment, s.exposed, s.began, s.used), step3 AS (
-              SELECT s.unit_key, s.treatment, s.exposed, min(e.occurred_at) AS reached, s.began, bool_and(e.unsigned) AS unsigned,
+              WHERE (e.occurred_at >= s.reached OR e.occurred_at = date_bin('1 second', s.reached, 'epoch')) AND e.occurred_at < s.began + $3::interval AND array_position(s.used, e.id) IS NULL
+              GROUP BY s.unit_key, s.treatment, s.exposed, s.reached, s.began, s.used), step3 AS (
+              SELECT s.unit_key, s.treatment, s.exposed, greatest(s.reached, min(e.occurred_at)) AS reached, s.began, bool_and(e.unsigned) AS unsigned,
                 array_cat(s.used, NULL::uuid[]) AS used
               FROM step2 s JOIN (
                 SELECT unit_key, treatment, exposed, placed_at AS occurred_at, id, unsigned
@@ -178,8 +178,8 @@ FROM (
                         WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)) told) told
                     WHERE true AND decided0) purchase) judged
                 WHERE fate = 'counts' AND stands AND NOT cancelled) e ON e.unit_key = s.unit_key AND e.treatment = s.treatment
-              WHERE e.occurred_at >= s.reached AND e.occurred_at < s.began + $3::interval
-              GROUP BY s.unit_key, s.treatment, s.exposed, s.began, s.used) SELECT unit_key, treatment, 1 AS step, greatest(exposed, began) + $3::interval AS entered, unsigned FROM step1 UNION ALL SELECT unit_key, treatment, 2 AS step, greatest(exposed, began) + $3::interval AS entered, unsigned FROM step2 UNION ALL SELECT unit_key, treatment, 3 AS step, greatest(exposed, began) + $3::interval AS entered, unsigned FROM step3) taken) taken
+              WHERE (e.occurred_at >= s.reached OR e.occurred_at = date_bin('1 second', s.reached, 'epoch')) AND e.occurred_at < s.began + $3::interval
+              GROUP BY s.unit_key, s.treatment, s.exposed, s.reached, s.began, s.used) SELECT unit_key, treatment, 1 AS step, greatest(exposed, began) + $3::interval AS entered, unsigned FROM step1 UNION ALL SELECT unit_key, treatment, 2 AS step, greatest(exposed, began) + $3::interval AS entered, unsigned FROM step2 UNION ALL SELECT unit_key, treatment, 3 AS step, greatest(exposed, began) + $3::interval AS entered, unsigned FROM step3) taken) taken
         WINDOW past AS (PARTITION BY unit_key, treatment ORDER BY step)) did, (VALUES (1), (-1)) change (sign)
       WHERE (sign = 1 OR ends IS NOT NULL) AND begins IS DISTINCT FROM ends) unit) unit
 ) unit

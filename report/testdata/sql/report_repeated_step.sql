@@ -72,7 +72,7 @@ FROM (
                               ELSE e.properties ->> $8::text END) COLLATE "C" END), regexp_replace(e.value::text, '[.]0$', '')), 60)::float8 END > $10::float8)) seen WHERE NOT late AND occurred_at >= exposed + $11::interval) later) wanted
             GROUP BY unit_key, treatment, exposed, occurred_at, id, unsigned HAVING min(weight) = 0) e
           GROUP BY unit_key, treatment), step2 AS (
-          SELECT s.unit_key, s.treatment, s.exposed, min(e.occurred_at) AS reached, s.began, bool_and(e.unsigned) AS unsigned,
+          SELECT s.unit_key, s.treatment, s.exposed, greatest(s.reached, min(e.occurred_at)) AS reached, s.began, bool_and(e.unsigned) AS unsigned,
             array_cat(s.used, NULL::uuid[]) AS used
           FROM step1 s JOIN (SELECT * FROM (
               SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.id
@@ -88,8 +88,8 @@ FROM (
               WHERE e.type = $12::text AND e.occurred_at >= a.exposed + $13::interval AND (CASE WHEN coalesce((CASE WHEN e.properties ->> $14::text IS NOT NULL THEN (CASE jsonb_typeof(e.properties -> $15::text) WHEN 'number' THEN trim_scale((e.properties -> $15::text)::numeric)::text
                         ELSE e.properties ->> $15::text END) COLLATE "C" END), regexp_replace(e.value::text, '[.]0$', '')) ~ $16::text THEN left(coalesce((CASE WHEN e.properties ->> $14::text IS NOT NULL THEN (CASE jsonb_typeof(e.properties -> $15::text) WHEN 'number' THEN trim_scale((e.properties -> $15::text)::numeric)::text
                           ELSE e.properties ->> $15::text END) COLLATE "C" END), regexp_replace(e.value::text, '[.]0$', '')), 60)::float8 END > $17::float8)) seen WHERE NOT late AND occurred_at >= exposed + $18::interval) e ON e.unit_key = s.unit_key AND e.treatment = s.treatment
-          WHERE e.occurred_at >= s.reached AND array_position(s.used, e.id) IS NULL
-          GROUP BY s.unit_key, s.treatment, s.exposed, s.began, s.used) SELECT unit_key, treatment, 1 AS step, greatest(exposed, reached) AS entered, unsigned FROM step1 UNION ALL SELECT unit_key, treatment, 2 AS step, greatest(exposed, reached) AS entered, unsigned FROM step2) taken
+          WHERE (e.occurred_at >= s.reached OR e.occurred_at = date_bin('1 second', s.reached, 'epoch')) AND array_position(s.used, e.id) IS NULL
+          GROUP BY s.unit_key, s.treatment, s.exposed, s.reached, s.began, s.used) SELECT unit_key, treatment, 1 AS step, greatest(exposed, reached) AS entered, unsigned FROM step1 UNION ALL SELECT unit_key, treatment, 2 AS step, greatest(exposed, reached) AS entered, unsigned FROM step2) taken
       GROUP BY unit_key, treatment
       UNION ALL
       SELECT unit_key, treatment, NULL::text, false, 0, 0, before_exposure, after_stop, without_value,
