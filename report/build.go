@@ -111,6 +111,7 @@ func (r *reading) buildReport(ctx context.Context, e experiment.Experiment, isFr
 		return out, err
 	}
 	out.Edits = slices.Concat(edits, result.weightEdits, listBaselineEdits(e, versions, pace.First))
+	out.GoalChange = findGoalChange(e, versions, pace.First)
 	out.KillSwitches = clipKillSwitches(listKillSwitches(versions), out, pace.First)
 	out.Withdrawals = clipWithdrawals(listWithdrawals(versions), out, pace.First)
 	if err = result.design.Evaluate(&out, result.archivedPValues); err == nil && isComplete && settings.DateRange.IsZero() {

@@ -58,21 +58,6 @@ func (c coverage) findMissingHistory(ctx context.Context, req reportRequest) (mi
 	return missing, err
 }
 
-// warnOfUncountedEvents returns the result of content.Report.UncountedEventWarnings, without computing the report.
-func (c coverage) warnOfUncountedEvents(ctx context.Context, req reportRequest) ([]string, error) {
-	var r content.Report
-	first, err := req.events.FirstExposure(ctx)
-	if err == nil {
-		r.MissingHistory, err = c.findMissingHistory(ctx, req)
-	}
-	if err != nil {
-		return nil, err
-	}
-	uncounted, err := req.events.FindUncounted(ctx, req.e, first)
-	uncounted.CopyTo(&r)
-	return r.UncountedEventWarnings(), err
-}
-
 // checkBreakdown describes when the breakdown's property became known. A unit's value can come from any earlier event, so all
 // earlier gaps concern the units that have no value before their exposure.
 func (c coverage) checkBreakdown(ctx context.Context, req reportRequest, exposed int64) (*content.Breakdown, error) {

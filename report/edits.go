@@ -9,6 +9,7 @@ import (
 
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/internal/words"
+	"github.com/xpd-platform/xpd/report/content"
 	"github.com/xpd-platform/xpd/report/internal/analysis"
 	"github.com/xpd-platform/xpd/report/internal/eventsql"
 )
@@ -154,6 +155,37 @@ func listBaselineEdits(e experiment.Experiment, versions []experiment.Version, f
 		}
 	}
 	return out
+}
+
+// findGoalChange compares the first goal of e with the first goal at the first exposure, which may be nil. The result is nil if both
+// measure the same, or if the experiment had no metrics then. A change after the stop is covered by the recorded verdict.
+func findGoalChange(e experiment.Experiment, versions []experiment.Version, firstExposure *time.Time) (change *content.GoalChange) {
+	if firstExposure == nil {
+		return nil
+	}
+	var original, previous *experiment.Metric
+	for _, v := range listLiveVersions(e.Run, versions) {
+		goals := analysis.GoalsOf(v.Experiment)
+		if len(v.Metrics) == 0 || len(goals) == 0 {
+			continue
+		}
+		switch {
+		case original == nil || v.UpdatedAt.Before(*firstExposure):
+			original = &goals[0]
+		case isSameGoal(*original, goals[0]):
+			change = nil
+		case !isSameGoal(*previous, goals[0]):
+			change = &content.GoalChange{Earlier: original.Key, At: v.UpdatedAt.UTC()}
+		}
+		previous = &goals[0]
+	}
+	return change
+}
+
+// isSameGoal ignores the keys, and the baselines, which listBaselineEdits covers.
+func isSameGoal(a, b experiment.Metric) bool {
+	a.Key, a.BaselineDays = b.Key, b.BaselineDays
+	return a.Measures(b)
 }
 
 // unstratifiedEdits returns the first change of the weights as a biasing edit. It is used for a final result

@@ -22,9 +22,29 @@ func (r *Reporter) History(ctx context.Context, key string, q content.HistoryQue
 	if err != nil {
 		return out, err
 	}
-	warnings, err := r.warnOfSources(ctx, key, q.Settings)
-	out.Warnings = slices.Concat(out.Warnings, warnings)
-	return out, err
+	return out, r.addReportFindings(ctx, q, &out)
+}
+
+// addReportFindings adds the warnings and the interim analyses of the report on the same data. They are never stored with the history.
+func (r *Reporter) addReportFindings(ctx context.Context, q content.HistoryQuery, out *content.History) error {
+	s := canonicalHistorySettings(q.Settings, out.Run)
+	full, err := r.getWarnedReport(ctx, out.Experiment, s, results.Wait{Recompute: q.Settings.Afresh})
+	if err != nil {
+		return err
+	}
+	repeated := slices.DeleteFunc(slices.Clone(full.Warnings), func(w string) bool { return slices.Contains(out.Warnings, w) })
+	out.Warnings, out.Analyses = slices.Concat(out.Warnings, repeated), full.AnalysisSummaries(q.Metrics...)
+	for _, edit := range full.Edits {
+		edit.Author = "" // A share link shows the history to outsiders.
+		out.Warnings = append(out.Warnings, edit.Warning())
+	}
+	return nil
+}
+
+// canonicalHistorySettings is canonicalSettings without the settings that a history ignores.
+func canonicalHistorySettings(s Settings, run int) Settings {
+	s.By, s.Days, s.Baseline, s.DateRange = "", 0, "", content.DateRange{}
+	return canonicalSettings(s, run)
 }
 
 func (r *Reporter) planHistory(ctx context.Context, key string, q content.HistoryQuery) (plan, error) {
@@ -44,8 +64,7 @@ func (r *Reporter) planHistory(ctx context.Context, key string, q content.Histor
 	if err != nil {
 		return plan{}, err
 	}
-	q.Settings = canonicalSettings(q.Settings, e.Run.No)
-	q.Settings.By, q.Settings.Days, q.Settings.DateRange = "", 0, content.DateRange{}
+	q.Settings = canonicalHistorySettings(q.Settings, e.Run.No)
 	return plan{
 		request: request{Experiment: key, History: &q}, definitions: []any{e, isFrozen}, run: e.Run.ID, queries: len(metrics),
 		inputs: listInputs(*e.Run, q.Settings),
@@ -89,31 +108,16 @@ func (r *reading) buildHistory(ctx context.Context, e experiment.Experiment, q c
 		if err := covered.final.RefuseRawRequest(history.Missing, "experiment", "has a report, but no daily history"); err != nil {
 			return err
 		}
-		uncounted, err := covered.warnOfUncountedEvents(ctx, reportRequest{e: e, events: s})
+		// A final result may have used months that the raw events lack.
+		missingHistory, err := covered.findMissingHistory(ctx, reportRequest{e: e, events: s})
 		if err != nil {
 			return err
 		}
-		out.GeneratedAt, out.Warnings = r.now.UTC(), append(history.Missing.Warnings(), uncounted...)
+		out.GeneratedAt, out.Warnings = r.now.UTC(), Report{Missing: history.Missing, MissingHistory: missingHistory}.RemovedEventWarnings()
 		return fillHistory(ctx, s, e, history, c, &out)
 	})
 	if err != nil {
 		return content.History{}, fmt.Errorf("compute the daily history of experiment %q: %w", e.Key, err)
-	}
-	edits, err := r.biasingEdits(ctx, e, versions)
-	if err != nil {
-		return content.History{}, err
-	}
-	for _, edit := range edits {
-		edit.Author = "" // A share link shows the history to outsiders.
-		out.Warnings = append(out.Warnings, edit.Warning())
-	}
-	out.Warnings = append(out.Warnings, warnOfDilution(out, versions)...)
-	if e.PlannedUnits > 0 {
-		fullReport, err := r.buildReport(ctx, e, false, q.Settings)
-		if err != nil {
-			return content.History{}, err
-		}
-		out.Analyses = fullReport.AnalysisSummaries(q.Metrics...)
 	}
 	return out, nil
 }
@@ -135,12 +139,7 @@ func fillHistory(ctx context.Context, s eventsql.Scope, e experiment.Experiment,
 	}
 	s = s.Stratified(analysis.StrataOf(e, weights))
 	history.Design, history.Source = analysis.NewDesign(e, weights), s
-	if err := history.Fill(ctx, days, c.midnights(days), out); err != nil {
-		return err
-	}
-	warnings, err := history.WarnOfUnlikeGroups(ctx, func(exposed int64) (*content.Checks, error) { return s.Check(ctx, e, exposed) })
-	out.Warnings = append(out.Warnings, warnings...)
-	return err
+	return history.Fill(ctx, days, c.midnights(days), out)
 }
 
 // chooseMetrics returns the metrics with the given keys, or all metrics if keys is empty. Goals come first, then

@@ -49,19 +49,6 @@ func clipWithdrawals(periods []experiment.KillSwitchPeriod, r Report, firstExpos
 	}), r, firstExposure)
 }
 
-// warnOfDilution returns the report's warnings of kill switches and withdrawals, for a history.
-func warnOfDilution(h content.History, versions []experiment.Version) []string {
-	if len(h.Days) == 0 {
-		return nil
-	}
-	r := Report{StartedAt: h.StartedAt, StoppedAt: h.StoppedAt, AsOf: h.AsOf, GeneratedAt: h.GeneratedAt}
-	for _, t := range h.Days[len(h.Days)-1].Treatments {
-		r.Treatments = append(r.Treatments, content.Treatment{Treatment: t.Treatment, Exposed: t.Exposed})
-	}
-	r.KillSwitches, r.Withdrawals = clipKillSwitches(listKillSwitches(versions), r, &h.StartedAt), clipWithdrawals(listWithdrawals(versions), r, &h.StartedAt)
-	return r.DilutionWarnings()
-}
-
 // clipKillSwitches returns the parts of the periods in which r counts events. firstExposure is nil if no unit was exposed.
 func clipKillSwitches(periods []experiment.KillSwitchPeriod, r Report, firstExposure *time.Time) (out []experiment.KillSwitchPeriod) {
 	ends := []*time.Time{r.StoppedAt, r.AsOf, &r.DateRange.To}

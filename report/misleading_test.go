@@ -3,6 +3,7 @@ package report_test
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -104,9 +105,10 @@ func TestReport_warnsOfRefundsThatNameAnotherBuyer(t *testing.T) {
 				s.t.Errorf("%d orders have stray refunds, want %d", got, want)
 			}
 		}
-		s.importEvents(s.t, order(users[0], 0, 100), order(users[1], 1, 100), order(users[2], 2, 100), order("other shop", 2, 100))
+		s.importEvents(s.t, order(users[0], 0, 100), order(users[1], 1, 100), order(users[2], 2, 100))
 		s.advanceClock(time.Hour)
-		s.importEvents(s.t, order(users[0], 0, -10), order("other shop", 2, -10), order("guest", 9, -10))
+		s.importEvents(s.t, order(users[2], 6, 100), order("company", 6, 100), order(users[2], 6, -10), order("company", 6, -10))
+		s.importEvents(s.t, order(users[0], 0, -10), order("other shop", 2, 100), order("other shop", 2, -10), order("guest", 9, -10))
 		s.importEvents(s.t, order(users[0], 5, 100), order(users[1], 5, 100), order("guest", 5, -10)) // Each customer has an order with this number.
 		expect(0)
 		s.importEvents(s.t, order("guest", 0, -10), order("guest", 0, -20))
@@ -115,6 +117,9 @@ func TestReport_warnsOfRefundsThatNameAnotherBuyer(t *testing.T) {
 		expectText(s.t, s.readCurrentReport(), "The refunds of 2 orders are not subtracted")
 		s.mergeIdentities(s.t, "guest", users[0])
 		expect(1)
+		s.storeRows(order(users[3], 7, 100)) // The table names the account, and the application's events name a guest.
+		s.importEvents(s.t, order("another guest", 7, 100), order("another guest", 7, -10))
+		expect(2)
 	})
 }
 
@@ -262,4 +267,38 @@ func TestFunnel_warnsOfAFirstStepBeforeTheExposure(t *testing.T) {
 		t.Errorf("a step that counts, or one from an earlier visit, gets a warning for %q", got)
 	}
 	expectText(t, enter(3*time.Minute), "Many units took the first step of the funnel bought shortly before their exposure")
+}
+
+func TestHistory_repeatsTheWarningsOfTheReport(t *testing.T) {
+	t.Parallel()
+	s := newStory(t, func(d *experiment.Definition) {
+		d.Metrics = []experiment.Metric{{Key: "low", Kind: experiment.MetricSales, Event: "purchase", Cap: new(50.0)}}
+	})
+	s.simulateWave(200, 50, 50)
+	s.advanceClock(time.Hour)
+	want := s.expectReport("50/200 50/200", "The cap of low limits").Warnings
+	if got := testkit.Must(s.History(t.Context(), "button", content.HistoryQuery{}))(t).Warnings; !slices.Equal(got, want) {
+		t.Errorf("the history has the warnings %q, want %q", got, want)
+	}
+}
+
+func TestReport_warnsOfAFirstGoalThatWasChosenLater(t *testing.T) {
+	t.Parallel()
+	s := newStory(t, nil)
+	bought, sales := newBoughtMetric(), experiment.Metric{Key: "sales", Kind: experiment.MetricSales, Event: "purchase"}
+	expect := func(isWarned bool, metrics ...experiment.Metric) {
+		t.Helper()
+		s.revise(func(d *experiment.Definition) { d.Metrics = metrics })
+		if got := s.readCurrentReport().Warnings; isWarned != strings.Contains(fmt.Sprint(got), "The first goal was sales when the first unit was exposed") {
+			t.Errorf("with the metrics %v, the warnings are %q", metrics, got)
+		}
+	}
+	expect(false, sales) // No unit has been exposed yet.
+	s.simulateWave(200, 50, 50)
+	expect(false, sales, bought)
+	expect(true, bought, sales)
+	renamed, filtered := sales, sales
+	renamed.Key, filtered.Filter = "revenue", "items_total > 50"
+	expect(false, renamed)
+	expect(true, filtered)
 }

@@ -91,7 +91,12 @@ func (r *Reporter) Report(ctx context.Context, key string) (Report, error) {
 // yet. If too many reports are waiting, it returns experiment.ErrOverloaded immediately. After a timeout, the error wraps
 // context.DeadlineExceeded.
 func (r *Reporter) ReportWith(ctx context.Context, key string, s Settings) (Report, error) {
-	out, _, err := r.getReport(ctx, key, s, results.Wait{Recompute: s.Afresh})
+	return r.getWarnedReport(ctx, key, s, results.Wait{Recompute: s.Afresh})
+}
+
+// getWarnedReport is getReport with the warnings about data sources.
+func (r *Reporter) getWarnedReport(ctx context.Context, key string, s Settings, wait results.Wait) (Report, error) {
+	out, _, err := r.getReport(ctx, key, s, wait)
 	if err != nil {
 		return out, err
 	}

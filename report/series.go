@@ -24,6 +24,11 @@ import (
 func (r *Reporter) Series(ctx context.Context, q content.SeriesQuery) (content.Series, error) {
 	out, origin, err := get[content.Series](ctx, r, request{Series: &q}, results.Wait{Recompute: q.Settings.Afresh})
 	out.NewerDataAt = origin.NewerDataAt
+	if err != nil || q.Experiment == "" {
+		return out, err
+	}
+	warnings, err := r.warnOfSources(ctx, q.Experiment, q.Settings)
+	out.Problems = slices.Concat(out.Problems, warnings)
 	return out, err
 }
 

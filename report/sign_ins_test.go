@@ -70,7 +70,7 @@ func TestSignIns_onTwoDevices(t *testing.T) {
 			if r.LeftOut.IsUneven != tt.isUneven || strings.HasPrefix(r.Answer, "Unreliable result: the exclusion") != tt.isUneven {
 				t.Errorf("the report excludes %+v and answers %q", r.LeftOut, r.Answer)
 			}
-			if got := s.readHistoryWarnings(); strings.Contains(got, "Unreliable result: the exclusion") != tt.isUneven {
+			if got := s.readHistoryWarnings(); strings.Contains(got, "Some groups lose a much larger share") != tt.isUneven {
 				t.Errorf("the history has the warnings %q", got)
 			}
 			if got := r.Gist().Outcome == content.OutcomeUntrusted; got != tt.isUneven {
@@ -120,7 +120,7 @@ func TestHistory_warnsOfAFailedBalanceCheck(t *testing.T) {
 		a, b := s.exposeNewUnits("a", 500), s.exposeNewUnits("b", 500)
 		s.recordPurchases(s.now().Add(-day), slices.Concat(a[:20], b[:300])...)
 		s.advanceClock(time.Hour)
-		if got := s.readHistoryWarnings(); !strings.Contains(got, "Unreliable result: the groups already differed before exposure") {
+		if got := s.readHistoryWarnings(); !strings.Contains(got, "The pre-experiment balance check failed") {
 			s.t.Errorf("the history has the warnings %q", got)
 		}
 	})

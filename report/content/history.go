@@ -67,7 +67,7 @@ type History struct {
 	// The time of the latest import, exclusion or erasure that affects this stored result and is not yet included. Absent if there is none.
 	NewerDataAt time.Time `json:"newer_data_at,omitzero"`
 
-	Warnings []string `json:"warnings,omitempty"` // Warnings about removed events, and about edits and failed checks that bias the results.
+	Warnings []string `json:"warnings,omitempty"` // The warnings and the biasing edits of the report on the same data.
 
 	Days    []HistoryDay    `json:"days"`
 	Metrics []MetricHistory `json:"metrics"` // Goals first, then guardrails, with one entry for each currency.

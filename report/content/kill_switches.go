@@ -45,8 +45,8 @@ func (r Report) killSwitchWarning() string {
 		"To see the effects without that time, select a date range that ends before it."
 }
 
-// DilutionWarnings describes KillSwitches and Withdrawals.
-func (r Report) DilutionWarnings() (warnings []string) {
+// dilutionWarnings describes KillSwitches and Withdrawals.
+func (r Report) dilutionWarnings() (warnings []string) {
 	if len(r.KillSwitches) > 0 {
 		warnings = append(warnings, r.killSwitchWarning())
 	}

@@ -94,6 +94,9 @@ type Report struct {
 	// Present if the run has stopped, and its verdict differs from the verdict at the stop, the shipment or the conclusion.
 	VerdictChange *VerdictChange `json:"verdict_change,omitempty"`
 
+	// Present if the first goal measures something else than at the first exposure.
+	GoalChange *GoalChange `json:"goal_change,omitempty"`
+
 	// Present only for an A/A test. The test is open until the data allow a comparison.
 	AATest AAResult `json:"aa_test,omitempty" jsonschema:"enum=open,enum=passed,enum=failed"`
 

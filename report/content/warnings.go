@@ -14,14 +14,14 @@ const OutlierAdvice = "list these events with xpd outliers, and add --void to re
 
 // Warn returns the data quality warnings that a reader should know before trusting the answer.
 func Warn(r Report) []string {
-	out := r.Missing.Warnings()
+	out := r.RemovedEventWarnings()
 	if r.VerdictChange != nil {
 		out = slices.Insert(out, 0, r.VerdictChange.warning())
 	}
 	if r.SRM.EarlierDay != "" && !r.SRM.Mismatch {
 		out = append(out, r.SRM.DescribeEarlierDay())
 	}
-	out = slices.Concat(out, r.UncountedEventWarnings(), r.currencyWarnings())
+	out = slices.Concat(out, r.GoalChange.warnings(), r.uncountedEventWarnings(), r.currencyWarnings())
 	var unsigned, outOfRange []string
 	for _, m := range r.Metrics {
 		out, unsigned = append(out, m.warnings()...), append(unsigned, m.unsignedParts()...)
@@ -29,7 +29,7 @@ func Warn(r Report) []string {
 			outOfRange = append(outOfRange, m.Metric+" excludes "+words.CountNoun(n, "event")+" with out-of-range numbers")
 		}
 	}
-	out = append(out, r.DilutionWarnings()...)
+	out = append(out, r.dilutionWarnings()...)
 	if unsigned != nil {
 		out = append(out, fmt.Sprintf("Browsers without a signed user token sent %s. Any visitor can forge such events for any user. "+
 			"Sign the unit IDs in your application, or set skip_unsigned in the metric.", strings.Join(unsigned, ", ")))
@@ -143,13 +143,19 @@ func (m Metric) unsignedParts() (parts []string) {
 	return parts
 }
 
-// UncountedEventWarnings describes the events that the metrics cannot use, or may count in another way than intended.
-func (r Report) UncountedEventWarnings() (warnings []string) {
+// RemovedEventWarnings describes Missing and MissingHistory.
+func (r Report) RemovedEventWarnings() []string {
+	warnings := r.Missing.Warnings()
 	if r.MissingHistory != nil {
 		warnings = append(warnings, "The adjustment for behavior before exposure lacks some events, so the effects can differ from the run's final result: "+
 			r.MissingHistory.Describe()+".")
 	}
-	warnings = append(warnings, r.LateHistory.warnings(r.Checks.hasPreExposureBias())...)
+	return warnings
+}
+
+// uncountedEventWarnings describes the events that the metrics cannot use, or may count in another way than intended.
+func (r Report) uncountedEventWarnings() []string {
+	warnings := r.LateHistory.warnings(r.Checks.hasPreExposureBias())
 	for _, c := range r.IgnoredCorrections {
 		warnings = append(warnings, c.warning())
 	}

@@ -97,23 +97,6 @@ func (p History) MeasureSoFar(ctx context.Context, m experiment.Metric, currency
 	return out, nil
 }
 
-// WarnOfUnlikeGroups returns a warning for each check of the report that finds the groups not comparable. runChecks takes the number of
-// exposed units.
-func (p History) WarnOfUnlikeGroups(ctx context.Context, runChecks func(exposed int64) (*content.Checks, error)) (warnings []string, err error) {
-	counts, err := p.Source.Counts(ctx)
-	if err != nil {
-		return nil, err
-	}
-	if hasUnevenConflicts(p.e.Treatments, counts) {
-		warnings = append(warnings, "Unreliable result: the exclusion of units with two treatments affects the groups unevenly. Use --conflicting for a valid result.")
-	}
-	checks, err := runChecks(content.Report{Treatments: p.countTreatments(counts)}.Exposed())
-	if checks != nil && checks.Before.Alarm {
-		warnings = append(warnings, "Unreliable result: the groups already differed before exposure. The report has the details.")
-	}
-	return warnings, err
-}
-
 // metricsOnDay returns all metrics as of the end of the ith reported day. In a run with a group sequential test, it also
 // clears the decision rule of the goals, so that they get no verdict.
 func (p History) metricsOnDay(byMetric map[string]dailyMetric, i int) []content.Metric {
@@ -233,7 +216,7 @@ func (p History) measure(ctx context.Context, m experiment.Metric, points []poin
 
 // findProblem returns why m has no result, given its sums on the last day, or "".
 func (p History) findProblem(ctx context.Context, m experiment.Metric, caps Caps, rows []SumsRow, arms []Arm) (string, error) {
-	if len(rows) == 0 {
+	if mayLackAType(m, rows) {
 		return p.Source.NeverReceived(ctx, m)
 	}
 	mayLackValues := func(r SumsRow) bool { return r.Counted > 0 && strings.Trim(r.Sum, "0.") == "" }

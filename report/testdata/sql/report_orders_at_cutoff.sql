@@ -271,98 +271,6 @@ FROM (
 ) unit
 GROUP BY period, treatment, currency, is_capped;
 
--- $10 = -1m0s
-SELECT count(*) AS events, count(*) FILTER (WHERE e.properties ?| $2::text[]) AS described,
-  count(*) FILTER (WHERE (e.properties IS NOT NULL AND e.properties @> $3::jsonb)) AS matching FROM (
-  SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, coalesce(e.valid_from, e.occurred_at) > $8::timestamptz AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.properties, e.value, e.items_total, e.discounts, e.currency
-  FROM event e JOIN (
-    SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
-      greatest(a.exposed_at, a.assigned_at) AS exposed
-    FROM (SELECT *, unit_key AS id FROM (
-        SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
-        FROM (SELECT * FROM assignment WHERE imported_at IS NULL OR imported_at <= '2126-01-10T00:00:00Z'::timestamptz) a
-        LEFT JOIN (SELECT * FROM exposure WHERE imported_at IS NULL OR imported_at <= '2126-01-10T00:00:00Z'::timestamptz) x ON x.unit_key = a.unit_key AND x.run_id = $1
-        WHERE a.run_id = $1) s) a
-    WHERE a.exposed_at IS NOT NULL AND greatest(a.exposed_at, a.assigned_at) < $6::timestamptz AND a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM (SELECT * FROM assignment_conflict WHERE imported_at IS NULL OR imported_at <= '2126-01-10T00:00:00Z'::timestamptz) c WHERE run_id = $1) AND greatest(a.exposed_at, a.assigned_at) <= $7::timestamptz) a ON a.id = e.unit_key
-  WHERE (e.type = 'purchase' OR e.type = '(moved purchase)' AND (e.valid_until > $4::timestamptz OR e.valid_until > $5::timestamptz)) AND (e.valid_from > $5::timestamptz) IS NOT TRUE AND e.received_at <= $9::timestamptz) e WHERE NOT late AND occurred_at >= exposed + $10::interval;
-
--- $4 = visit, $8 = -336h0m0s, $10 = -1m0s
-SELECT count(*) AS events, count(*) FILTER (WHERE e.properties ?| $2::text[]) AS described,
-  count(*) FILTER (WHERE (e.properties IS NOT NULL AND e.properties @> $3::jsonb)) AS matching FROM (
-  SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, e.occurred_at > $7::timestamptz AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.properties, e.value, e.items_total, e.discounts, e.currency
-  FROM event e JOIN (
-    SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
-      greatest(a.exposed_at, a.assigned_at) AS exposed
-    FROM (SELECT *, unit_key AS id FROM (
-        SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
-        FROM (SELECT * FROM assignment WHERE imported_at IS NULL OR imported_at <= '2126-01-10T00:00:00Z'::timestamptz) a
-        LEFT JOIN (SELECT * FROM exposure WHERE imported_at IS NULL OR imported_at <= '2126-01-10T00:00:00Z'::timestamptz) x ON x.unit_key = a.unit_key AND x.run_id = $1
-        WHERE a.run_id = $1) s) a
-    WHERE a.exposed_at IS NOT NULL AND greatest(a.exposed_at, a.assigned_at) < $5::timestamptz AND a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM (SELECT * FROM assignment_conflict WHERE imported_at IS NULL OR imported_at <= '2126-01-10T00:00:00Z'::timestamptz) c WHERE run_id = $1) AND greatest(a.exposed_at, a.assigned_at) <= $6::timestamptz) a ON a.id = e.unit_key
-  WHERE e.type = $4::text AND e.occurred_at >= a.exposed + $8::interval AND e.received_at <= $9::timestamptz) e WHERE NOT late AND occurred_at >= exposed + $10::interval;
-
--- $10 = 5m0s, $12 = 999.999ms, $13 = 5m0s, $14 = 1ms, $15 = 999.999ms, $16 = 5m0s, $18 = -1m0s
-SELECT count(*) AS orders FROM (
-  SELECT *, CASE WHEN is_late OR placed_at > $17::timestamptz THEN 'after' WHEN out_of_range THEN 'out of range'
-    WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < exposed + $18::interval THEN 'before'
-    WHEN overruled OR NOT (stands OR comes_off) THEN 'corrected' ELSE 'counts' END AS fate,
-    stands AND is_void AS cancelled
-  FROM (SELECT *
-    FROM (SELECT *, first_value(CASE WHEN (superseded AND (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1) AND (substr(id::text, 15, 1) = '5' AND substr(id::text, 20, 1) = '1' AND id_origin IS NULL)) IS TRUE THEN false ELSE told0 END) OVER (
-          PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late
-        ORDER BY (sent_first OR NOT distrusted) IS NOT TRUE, tells0 IS NOT TRUE, items_total < 0, superseded, NOT ((superseded AND (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1) AND (substr(id::text, 15, 1) = '5' AND substr(id::text, 20, 1) = '1' AND id_origin IS NULL)) IS TRUE),
-          abs((extract(epoch FROM least(greatest(occurred_at, '1000-01-01T00:00:00Z'::timestamptz), '9999-01-01T00:00:00Z'::timestamptz) - least(greatest(coalesce(placed_at, occurred_at), '1000-01-01T00:00:00Z'::timestamptz), '9999-01-01T00:00:00Z'::timestamptz)) * 1000000)::bigint), sequence_at, id) AS decided0 FROM (
-        SELECT *, items_total < 0 AND NOT overruled AND bool_or(stands AND items_total = 0) OVER whole IS NOT TRUE AS comes_off,
-          bool_or(stands AND (items_total = 0 AND (purchases > 1 OR (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OR refunds + items_total <= greatest(0, refunded_discounts + coalesce(discounts, 0)) AND refunds < 0)) OVER whole IS TRUE AS is_void
-        FROM (
-          SELECT *, CASE WHEN first_at <= earliest + $10::interval THEN first_at
-            ELSE coalesce(earliest, CASE WHEN order_id IS NULL THEN occurred_at END) END AS placed_at,
-            items_total >= 0 AND 1 = row_number() OVER (
-              PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late
-            ORDER BY overruled, items_total >= 0 DESC, items_total = 0 AND (occurred_at = latest OR sequence_at = last_sent) DESC,
-              occurred_at >= latest - $10::interval DESC, sequence_at DESC, occurred_at DESC, id) AS stands
-          FROM (
-            SELECT *, count(*) FILTER (WHERE came_first OR NOT overruled) OVER whole AS purchases,
-              sum(items_total) FILTER (WHERE items_total < 0 AND NOT overruled) OVER same_currency AS refunds,
-              sum(coalesce(discounts, 0)) FILTER (WHERE items_total < 0 AND NOT overruled) OVER same_currency AS refunded_discounts,
-              min(occurred_at) FILTER (WHERE items_total >= 0 AND came_first) OVER whole AS first_at,
-              min(occurred_at) FILTER (WHERE items_total >= 0 AND (came_first OR NOT overruled)) OVER whole AS earliest,
-              max(occurred_at) FILTER (WHERE items_total >= 0 AND NOT overruled) OVER whole AS latest,
-              max(sequence_at) FILTER (WHERE items_total >= 0 AND NOT overruled) OVER whole AS last_sent
-            FROM (
-              SELECT *, distrusted OR superseded AS overruled
-              FROM (
-                SELECT *, (sender > min(coalesce(sender, 1)) FILTER (WHERE items_total >= 0) OVER whole) IS TRUE AS distrusted,
-                  (items_total >= 0 AND sequence_at < max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole
-                    OR items_total > 0 AND occurred_at + $15::interval < max(greatest(valid_from, sequence_at)) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole AND is_unstamped AND valid_from IS NULL AND (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0' OR id_origin IS NOT NULL)
-                    OR items_total > 0 AND valid_from IS NULL AND (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0' OR id_origin IS NOT NULL) AND sequence_at <= max(CASE WHEN is_unstamped THEN valid_from ELSE sequence_at END) FILTER (WHERE items_total > 0 AND (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole + $16::interval) IS TRUE AS superseded,
-                  sequence_at = min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole AS sent_first,
-                  sequence_at = coalesce(max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole,
-                    min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole) AS came_first
-                FROM (
-                  SELECT *, (late OR sequence_at > $11::timestamptz AND valid_from IS NULL AND CASE WHEN items_total >= 0 THEN (sequence_at > min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER (alike ORDER BY occurred_at RANGE BETWEEN $12::interval PRECEDING AND $13::interval FOLLOWING) OR is_unstamped AND NOT (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0' OR id_origin IS NOT NULL) AND NOT (substr(id::text, 15, 1) = '5' AND substr(id::text, 20, 1) = '1' AND id_origin IS NULL) AND sequence_at > min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE AND NOT (is_unstamped AND NOT (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0' OR id_origin IS NOT NULL) AND NOT (substr(id::text, 15, 1) = '5' AND substr(id::text, 20, 1) = '1' AND id_origin IS NULL))) OVER (alike ORDER BY occurred_at RANGE $13::interval PRECEDING)) IS TRUE AND sequence_at > min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER alike + $14::interval
-                      ELSE (NOT is_unstamped OR (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0' OR id_origin IS NOT NULL)) AND min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER (alike ORDER BY occurred_at RANGE BETWEEN $12::interval PRECEDING AND $13::interval FOLLOWING) IS NOT NULL AND (sequence_at > min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER alike + $14::interval OR sequence_at < min(sequence_at) FILTER (WHERE items_total >= 0 AND (NOT is_unstamped AND valid_from > occurred_at AND sequence_at = valid_from) IS NOT TRUE) OVER alike - $14::interval) END) IS TRUE AS is_late
-                  FROM (SELECT *, false AS out_of_range FROM (
-                      SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, coalesce(e.valid_from, e.occurred_at) > $8::timestamptz AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.id, e.id_origin, coalesce(e.created_at, e.received_at) AS sequence_at, e.created_at IS NULL AS is_unstamped, e.valid_from,
-                        e.items_total, e.discounts, e.currency, e.order_id, e.sender, e.value, e.value::text::numeric AS digits, 0 AS scale, e.properties ?| $2::text[] AS tells0, (e.properties IS NOT NULL AND e.properties @> $3::jsonb) AS told0
-                      FROM event e JOIN (
-                        SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
-                          greatest(a.exposed_at, a.assigned_at) AS exposed
-                        FROM (SELECT *, unit_key AS id FROM (
-                            SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
-                            FROM (SELECT * FROM assignment WHERE imported_at IS NULL OR imported_at <= '2126-01-10T00:00:00Z'::timestamptz) a
-                            LEFT JOIN (SELECT * FROM exposure WHERE imported_at IS NULL OR imported_at <= '2126-01-10T00:00:00Z'::timestamptz) x ON x.unit_key = a.unit_key AND x.run_id = $1
-                            WHERE a.run_id = $1) s) a
-                        WHERE a.exposed_at IS NOT NULL AND greatest(a.exposed_at, a.assigned_at) < $6::timestamptz AND a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM (SELECT * FROM assignment_conflict WHERE imported_at IS NULL OR imported_at <= '2126-01-10T00:00:00Z'::timestamptz) c WHERE run_id = $1) AND greatest(a.exposed_at, a.assigned_at) <= $7::timestamptz) a ON a.id = e.unit_key
-                      WHERE (e.type = 'purchase' OR e.type = '(moved purchase)' AND (e.valid_until > $4::timestamptz OR e.valid_until > $5::timestamptz)) AND (e.valid_from > $5::timestamptz) IS NOT TRUE AND e.received_at <= $9::timestamptz) e) dated
-                  WINDOW alike AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, coalesce(sender, 1))) sent
-                WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)
-              ) marked) seen
-            WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late), same_currency AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late, currency)
-          ) timed) ranked
-        WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)) told) told
-    WHERE true AND decided0) purchase) judged WHERE fate = 'counts' AND NOT is_void;
-
 -- $8 = 5m0s, $9 = 999.999ms, $10 = 5m0s, $11 = 1ms, $12 = 999.999ms, $13 = 5m0s, $14 = -336h0m0s, $15 = -1m0s, $16 = visit, $20 = -336h0m0s, $24 = -336h0m0s, $25 = -1m0s
 SELECT period, treatment AS cell, currency, coalesce(sum(counted), 0)::bigint AS counted, count(*) FILTER (WHERE acted) AS converted,
   coalesce(sum(amount), 0)::text AS sum, coalesce(sum(amount * amount), 0)::text AS squares, count(*) FILTER (WHERE is_capped) AS capped,
@@ -537,13 +445,13 @@ FROM (
 ) unit
 GROUP BY 1;
 
--- $11 = -1m0s
-WITH stray AS MATERIALIZED (
-  SELECT e.order_id, coalesce(m.person, e.unit_key) AS person
+-- $11 = 5m0s, $12 = -1m0s
+WITH refund AS MATERIALIZED (
+  SELECT e.order_id, coalesce(m.person, e.unit_key) AS person, (
+    SELECT min(own.occurred_at) FROM event own
+    WHERE own.unit_key = e.unit_key AND own.order_id = e.order_id AND own.type = 'purchase' AND own.items_total >= 0) AS placed_at
   FROM event e TABLESAMPLE SYSTEM (least(100, 100.0 * 20000 * 8192 / greatest(1, (SELECT sum(heap_bytes)::bigint FROM event_partition)))) REPEATABLE (1) LEFT JOIN alias m ON m.unit_key = e.unit_key
-  WHERE e.type = 'purchase' AND e.items_total < 0 AND e.order_id IS NOT NULL AND coalesce(e.sender, 1) = 1 AND e.occurred_at >= $2::timestamptz AND NOT (coalesce(e.valid_from, e.occurred_at) > $3::timestamptz) AND e.received_at <= $4::timestamptz AND NOT EXISTS (
-    SELECT 1 FROM event own
-    WHERE own.unit_key = e.unit_key AND own.order_id = e.order_id AND own.type = 'purchase' AND own.items_total >= 0)
+  WHERE e.type = 'purchase' AND e.items_total < 0 AND e.order_id IS NOT NULL AND coalesce(e.sender, 1) = 1 AND e.occurred_at >= $2::timestamptz AND NOT (coalesce(e.valid_from, e.occurred_at) > $3::timestamptz) AND e.received_at <= $4::timestamptz
 )
 SELECT count(*) AS orders FROM (
   SELECT total.order_id FROM (
@@ -557,9 +465,12 @@ SELECT count(*) AS orders FROM (
           LEFT JOIN (SELECT * FROM exposure WHERE imported_at IS NULL OR imported_at <= '2126-01-10T00:00:00Z'::timestamptz) x ON x.unit_key = a.unit_key AND x.run_id = $1
           WHERE a.run_id = $1) s) a
       WHERE a.exposed_at IS NOT NULL AND greatest(a.exposed_at, a.assigned_at) < $7::timestamptz AND a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM (SELECT * FROM assignment_conflict WHERE imported_at IS NULL OR imported_at <= '2126-01-10T00:00:00Z'::timestamptz) c WHERE run_id = $1) AND greatest(a.exposed_at, a.assigned_at) <= $8::timestamptz) a ON a.id = e.unit_key
-    WHERE (e.type = 'purchase' OR e.type = '(moved purchase)' AND (e.valid_until > $5::timestamptz OR e.valid_until > $6::timestamptz)) AND (e.valid_from > $6::timestamptz) IS NOT TRUE AND e.received_at <= $10::timestamptz) total JOIN stray ON stray.order_id = total.order_id
-  WHERE EXISTS (SELECT 1 FROM stray) AND total.items_total > 0 AND NOT total.late AND total.occurred_at >= total.exposed + $11::interval
-  GROUP BY total.order_id HAVING count(DISTINCT total.unit_key) = 1 AND bool_or(stray.person <> total.unit_key)
+    WHERE (e.type = 'purchase' OR e.type = '(moved purchase)' AND (e.valid_until > $5::timestamptz OR e.valid_until > $6::timestamptz)) AND (e.valid_from > $6::timestamptz) IS NOT TRUE AND e.received_at <= $10::timestamptz) total JOIN refund ON refund.order_id = total.order_id
+  WHERE EXISTS (SELECT 1 FROM refund) AND NOT total.late AND total.occurred_at >= total.exposed + $12::interval
+  GROUP BY total.order_id
+    HAVING count(DISTINCT total.unit_key) FILTER (WHERE total.items_total > 0) = 1 AND (
+      bool_or(total.items_total > 0 AND refund.person <> total.unit_key AND refund.placed_at IS NULL)
+      OR bool_or(total.items_total > 0 AND refund.person <> total.unit_key AND refund.placed_at BETWEEN total.occurred_at - $11::interval AND total.occurred_at + $11::interval) AND min(total.items_total) >= 0)
 ) refunded;
 
 -- $2 = 999.999ms, $3 = 999.999ms, $10 = -1m0s
