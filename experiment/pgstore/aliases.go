@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgtype/zeronull"
 
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/experiment/pgstore/internal/tables"
@@ -105,10 +106,15 @@ type aliasBatch struct {
 	// Both maps (experiment.People) map each ID to its canonical ID, which represents the identity and is stored as alias.person.
 	before, after experiment.People // before and after the merges of this batch
 	changedIDs    [][16]byte        // all IDs of the merged identities
+
+	mergedAt map[experiment.UnitKey]time.Time // the sign-ins by which this batch merges IDs into other IDs
 }
 
 func newAliasBatch(requests []aliasRequest) *aliasBatch {
-	return &aliasBatch{requests: requests, rejections: make([]error, len(requests)), before: experiment.People{}, after: experiment.People{}}
+	return &aliasBatch{
+		requests: requests, rejections: make([]error, len(requests)), before: experiment.People{}, after: experiment.People{},
+		mergedAt: map[experiment.UnitKey]time.Time{},
+	}
 }
 
 const (
@@ -122,9 +128,9 @@ JOIN alias o ON o.person = m.person
 WHERE m.unit_key = ANY ($1::uuid[])`
 
 	writeAliasesSQL = `
-INSERT INTO alias (unit_key, person, changed)
-SELECT unit_key, person, pg_current_xact_id()::text::bigint
-FROM unnest($1::uuid[], $2::uuid[]) AS a (unit_key, person)
+INSERT INTO alias (unit_key, person, changed, merged_at)
+SELECT unit_key, person, pg_current_xact_id()::text::bigint, merged_at
+FROM unnest($1::uuid[], $2::uuid[], $3::timestamptz[]) AS a (unit_key, person, merged_at)
 ON CONFLICT (unit_key) DO UPDATE SET person = excluded.person, changed = excluded.changed`
 
 	// insertAliasConflictsSQL excludes an identity from the reports of a run if the identity had two treatments in the
@@ -170,7 +176,7 @@ func (j *aliasBatch) run(ctx context.Context, tx pgx.Tx) error {
 		old := j.after.Of(to)
 		merged, err := j.after.Join(from, to)
 		if j.rejections[i] = err; merged {
-			canonicalIDs = append(canonicalIDs, from, old)
+			canonicalIDs, j.mergedAt[from] = append(canonicalIDs, from, old), q.at
 		}
 	}
 	if len(canonicalIDs) == 0 {
@@ -215,6 +221,7 @@ func (j *aliasBatch) write(ctx context.Context, tx pgx.Tx, canonicalIDs [][16]by
 		changed[j.after.Of(s)] = true
 	}
 	var ids, canonicalOfIDs, identities [][16]byte
+	var times []zeronull.Timestamptz
 	for _, id := range slices.SortedFunc(maps.Keys(j.after), func(a, b experiment.UnitKey) int { return bytes.Compare(a[:], b[:]) }) {
 		canonical := j.after[id]
 		if !changed[canonical] {
@@ -225,7 +232,7 @@ func (j *aliasBatch) write(ctx context.Context, tx pgx.Tx, canonicalIDs [][16]by
 			identities = append(identities, id)
 		}
 		if id == canonical || j.before[id] != canonical {
-			ids, canonicalOfIDs = append(ids, id), append(canonicalOfIDs, canonical)
+			ids, canonicalOfIDs, times = append(ids, id), append(canonicalOfIDs, canonical), append(times, zeronull.Timestamptz(j.mergedAt[id]))
 		}
 	}
 	units := map[experiment.UnitKey]experiment.Unit{}
@@ -238,7 +245,7 @@ func (j *aliasBatch) write(ctx context.Context, tx pgx.Tx, canonicalIDs [][16]by
 	var b pgx.Batch
 	b.Queue(lockIdentitiesSQL, lockStripes(canonicalIDs))
 	b.Queue(tables.InsertUnitsSQL, u.Keys, u.Types, u.IDs)
-	b.Queue(writeAliasesSQL, ids, canonicalOfIDs)
+	b.Queue(writeAliasesSQL, ids, canonicalOfIDs, times)
 	b.Queue(insertAliasConflictsSQL, identities)
 	return tx.SendBatch(ctx, &b).Close()
 }

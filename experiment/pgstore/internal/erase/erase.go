@@ -45,18 +45,22 @@ func Identity(ctx context.Context, tx pgx.Tx, ids [][16]byte, now func() time.Ti
 	b.Queue(recordSQL, ids, at).Query(scanErasures(&added))
 	b.Queue(secretsSQL).Query(scanSecrets(&added))
 	b.Queue(advanceSQL, at)
-	queueIdentity(&b, ids, pgtype.Timestamptz{InfinityModifier: pgtype.Infinity, Valid: true}, &counts)
+	queueIdentity(&b, ids, pgtype.Timestamptz{InfinityModifier: pgtype.Infinity, Valid: true}, true, &counts)
 	err = tx.SendBatch(ctx, &b).Close()
 	return counts, added, err
 }
 
 // queueIdentity queues the statements that anonymize a user's data from before a time, and adds the numbers of changed rows to
 // counts. Rows of one merged identity or one order stay linked to each other, because reports aggregate by identity and by order.
-func queueIdentity(b *pgx.Batch, ids [][16]byte, before pgtype.Timestamptz, counts *experiment.Forgotten) {
+// Unless coversMerges is true, the merges of the IDs are later than that time, and stay.
+func queueIdentity(b *pgx.Batch, ids [][16]byte, before pgtype.Timestamptz, coversMerges bool, counts *experiment.Forgotten) {
 	inputs.QueueErasure(b, ids)
 	b.Queue(hashOrderIDsSQL, ids, before, rand.Text())
 	for _, id := range ids {
-		queueAnonymization(b, id, before, counts)
+		anonymous := queueAnonymization(b, id, before, counts)
+		if coversMerges {
+			queueMergeAnonymization(b, id, anonymous)
+		}
 		queueDeletion(b, id, before)
 	}
 }
@@ -81,9 +85,8 @@ const anonymizeReportedKeySQL = `
 UPDATE exposure SET reported_key = $2
 WHERE reported_key = $1 AND unit_key = ANY (ARRAY(SELECT o.unit_key FROM alias m JOIN alias o ON o.person = m.person WHERE m.unit_key = $1))`
 
-// queueAnonymization replaces the key of one ID with a random key.
-func queueAnonymization(b *pgx.Batch, old [16]byte, before pgtype.Timestamptz, counts *experiment.Forgotten) {
-	var anonymous [16]byte
+// queueAnonymization replaces the key of one ID with a random key, which it returns.
+func queueAnonymization(b *pgx.Batch, old [16]byte, before pgtype.Timestamptz, counts *experiment.Forgotten) (anonymous [16]byte) {
 	_, _ = rand.Read(anonymous[:]) // documented never to fail
 	addTo := func(count *int64) func(pgconn.CommandTag) error {
 		return func(tag pgconn.CommandTag) error {
@@ -95,12 +98,16 @@ func queueAnonymization(b *pgx.Batch, old [16]byte, before pgtype.Timestamptz, c
 		Exec(addTo(&counts.Assignments))
 	const followAssignment = ` SET unit_key = $2 WHERE unit_key = $1 AND run_id NOT IN (SELECT run_id FROM assignment WHERE unit_key = $1)`
 	b.Queue(`UPDATE exposure`+followAssignment, old, anonymous).Exec(addTo(&counts.Exposures))
-	b.Queue(`UPDATE exposure SET reported_key = NULL WHERE unit_key = $1 AND reported_key IS NOT NULL`, old) // These rows outlast their merge.
-	b.Queue(anonymizeReportedKeySQL, old, anonymous)
 	b.Queue(`UPDATE event SET unit_key = $3 WHERE unit_key = $1 AND `+isEarlierEventSQL, old, before, anonymous).Exec(addTo(&counts.Events))
 	b.Queue(`UPDATE assignment_conflict`+followAssignment, old, anonymous)
 	b.Queue(`UPDATE exclusion SET unit_key = $2, reason = '' WHERE unit_key = $1 AND at < $3`, old, anonymous, before)
-	// Merges have no time, so they always count as earlier data.
+	return anonymous
+}
+
+// queueMergeAnonymization replaces the key of one ID in the rows that link the ID to its merged identity.
+func queueMergeAnonymization(b *pgx.Batch, old, anonymous [16]byte) {
+	b.Queue(`UPDATE exposure SET reported_key = NULL WHERE unit_key = $1 AND reported_key IS NOT NULL`, old) // These rows outlast their merge.
+	b.Queue(anonymizeReportedKeySQL, old, anonymous)
 	b.Queue(`UPDATE alias SET unit_key = $2 WHERE unit_key = $1`, old, anonymous)
 	b.Queue(`UPDATE alias SET person = $2 WHERE person = $1`, old, anonymous)
 }
@@ -110,7 +117,7 @@ const deleteUnitSQL = `
 DELETE FROM unit WHERE key = $1 AND NOT EXISTS (
 	SELECT FROM assignment WHERE unit_key = $1 UNION ALL SELECT FROM event WHERE unit_key = $1
 	UNION ALL SELECT FROM exclusion WHERE unit_key = $1 UNION ALL SELECT FROM forced WHERE unit_key = $1
-	UNION ALL SELECT FROM unit_attribute WHERE unit_key = $1
+	UNION ALL SELECT FROM unit_attribute WHERE unit_key = $1 UNION ALL SELECT FROM alias WHERE unit_key = $1
 )`
 
 // queueDeletion deletes the rows of one ID that reports do not need.

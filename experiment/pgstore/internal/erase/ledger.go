@@ -70,10 +70,11 @@ JOIN unnest($2::bytea[], $3::timestamptz[]) AS e (hash, at) ON hash = erasure_ha
 
 	// findIdentitiesSQL groups the keys $1 with the times $2 by user. It adds the other merged IDs, because the restored data can
 	// have merges that the original erasure did not see. It skips the erasures that another node has applied in the meantime.
+	// An ID that was merged into an account after its erasure forms a group of its own, because the account may be another user's.
 	findIdentitiesSQL = `
-SELECT array_agg(DISTINCT coalesce(other.unit_key, key)), max(at)
+SELECT array_agg(DISTINCT coalesce(other.unit_key, key)), max(at), bool_and(own.person IS NULL)
 FROM unnest($1::uuid[], $2::timestamptz[]) AS u (key, at)
-LEFT JOIN alias own ON own.unit_key = key
+LEFT JOIN alias own ON own.unit_key = key AND (own.merged_at > at) IS NOT TRUE
 LEFT JOIN alias other ON other.person = own.person
 WHERE at > erased_at(key)
 GROUP BY coalesce(own.person, key)`
@@ -152,8 +153,9 @@ func (e erasedKeys) erase(ctx context.Context, tx pgx.Tx) error {
 		return err
 	}
 	identities, err := pgx.CollectRows(rows, pgx.RowToStructByPos[struct {
-		IDs [][16]byte
-		At  pgtype.Timestamptz
+		IDs         [][16]byte
+		At          pgtype.Timestamptz
+		WasUnmerged bool
 	}])
 	if err != nil {
 		return err
@@ -161,7 +163,7 @@ func (e erasedKeys) erase(ctx context.Context, tx pgx.Tx) error {
 	for _, identity := range identities {
 		var b pgx.Batch
 		b.Queue(recordSQL, identity.IDs, identity.At)
-		queueIdentity(&b, identity.IDs, identity.At, new(experiment.Forgotten))
+		queueIdentity(&b, identity.IDs, identity.At, !identity.WasUnmerged, new(experiment.Forgotten))
 		if err := tx.SendBatch(ctx, &b).Close(); err != nil {
 			return err
 		}

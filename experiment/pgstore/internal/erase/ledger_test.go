@@ -183,3 +183,25 @@ func TestApply_followsRestoredMerges(t *testing.T) {
 		t.Error("an erasure that was already applied has removed later data")
 	}
 }
+
+// The erasure of a device's ID was lost, and someone has since signed in on that device.
+func TestApply_sparesTheAccountOfALaterMerge(t *testing.T) {
+	t.Parallel()
+	const device, account = 1, 2
+	original, restored := newSite(t), newSite(t)
+	for _, s := range []*site{original, restored} {
+		s.act(0, device, "early")
+		s.act(1, device, "")
+		s.act(0, account, "late")
+		s.act(1, account, "")
+		if s.seconds.Add(1); s == original {
+			testkit.Must(s.ForgetUnit(t.Context(), storetest.User(device)))(t)
+		}
+		s.act(1, device, "")
+		testkit.NoError(t, s.Alias(t.Context(), storetest.User(device), storetest.User(account)))
+	}
+	restored.apply(original.ledger)
+	if got, want := restored.describe(), original.describe(); got != want || restored.erasedAt(account) != original.erasedAt(account) {
+		t.Errorf("got:\n%s\nwant:\n%s", got, want)
+	}
+}
