@@ -11,6 +11,7 @@ const (
 	Erased      = "erased"
 	Definition  = "lost_definition"
 	FromSQL     = "from_sql"
+	NewAccount  = "new_account"
 	Order       = "order_version"
 	Removed     = "removed_month"
 	Rejected    = "rejected"
@@ -25,6 +26,7 @@ func Explain(outcome string) string {
 		Erased:      "the user was erased",
 		Definition:  "a lost change of a definition, or a row that depends on one; repeat the change if you need it",
 		FromSQL:     "from xpd.track or a query feed; the application's transaction may be lost too",
+		NewAccount:  "a merge into a new account, whose number may belong to another user by now; repeat the merge if it does not",
 		Order:       "a version of an order; tables report their orders again, but you must repeat an import",
 		Removed:     "the event's month was archived or has expired",
 		Rejected:    "the run does not accept the row",

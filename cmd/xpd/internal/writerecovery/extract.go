@@ -52,9 +52,10 @@ SELECT u.key, NULL, w.at, jsonb_strip_nulls(to_jsonb(w) - '{xmin,unit_key,defini
 FROM (` + changesSQL + `) w LEFT JOIN unit u ON u.key = w.unit_key
 WHERE lost(w) AND (w.unit_key IS NULL OR u.key IS NOT NULL) ORDER BY w.at`
 
-// Merges have no time, so a merge counts as earlier than every erasure that its history does not know.
+// A merge counts as earlier than every erasure that its history does not know. is_new_account means that only lost transactions have named the account.
 const extractMergesSQL = `
-SELECT u.key, p.key, greatest(erased_at(u.key), erased_at(p.key), 'epoch'), jsonb_build_object(` + unitSQL + `, 'to', jsonb_build_object('type', p.type, 'id', p.id))
+SELECT u.key, p.key, greatest(erased_at(u.key), erased_at(p.key), 'epoch'),
+	jsonb_build_object(` + unitSQL + `, 'to', jsonb_build_object('type', p.type, 'id', p.id), 'is_new_account', lost(p))
 FROM alias w LEFT JOIN (unit u CROSS JOIN unit p) ON u.key = w.unit_key AND p.key = w.person
 WHERE lost(w) AND w.unit_key <> w.person ORDER BY w.person`
 
@@ -93,7 +94,7 @@ func extractRows(ctx context.Context, conn *pgx.Conn, h lostwrites.History, out 
 	if _, err := conn.Exec(ctx, `SET statement_timeout = 0; SET jit = off; SET TimeZone = 'UTC'; SET DateStyle = 'ISO'; SET extra_float_digits = 1`); err != nil {
 		return 0, err
 	}
-	expand := strings.NewReplacer("lost(w)", buildLostCondition("w", h), "lost(o)", buildLostCondition("o", h))
+	expand := strings.NewReplacer("lost(w)", buildLostCondition("w", h), "lost(o)", buildLostCondition("o", h), "lost(p)", buildLostCondition("p", h))
 	for _, k := range listKinds() {
 		tag, err := conn.PgConn().CopyTo(ctx, out, "COPY (SELECT '"+k.name+"', * FROM ("+expand.Replace(k.extractSQL)+") q (a, b, c, d)) TO STDOUT")
 		if err != nil {

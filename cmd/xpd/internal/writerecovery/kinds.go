@@ -52,18 +52,24 @@ const classifyChangeSQL = `CASE
 		WHERE c.object = l.data ->> 'object' AND c.key = l.data ->> 'key' AND c.at = l.at AND (c.unit_key = l.unit_key OR c.version = (l.data ->> 'version')::int8)
 	)` + thenPresent + ` ELSE '` + wire.Definition + `' END`
 
+// mayBeReusedSQL is true if a merge's account may be a number from a sequence of an application's database on this cluster. The
+// sign-up can then be lost too, and the number can belong to another user by now. A wrong merge cannot be undone.
+const mayBeReusedSQL = `((l.data ->> 'is_new_account')::bool AND l.data #>> '{to,id}' ~ '^[0-9]+$' AND EXISTS (
+	SELECT FROM pg_database WHERE NOT datistemplate AND datname NOT IN ('postgres', current_database()))) IS TRUE`
+
 // unerasedIDSQL gives the ID that an erasure has missed because its merge was lost, or null. An ID that has since become a part of
 // another user's identity is not erased.
 const unerasedIDSQL = `CASE
-	WHEN l.at < erased_at(l.unit_key) AND l.at >= erased_at(l.other_key) THEN l.data -> 'to'
+	WHEN l.at < erased_at(l.unit_key) AND l.at >= erased_at(l.other_key) AND NOT ` + mayBeReusedSQL + ` THEN l.data -> 'to'
 	WHEN l.at < erased_at(l.other_key) AND l.at >= erased_at(l.unit_key) AND NOT EXISTS (SELECT FROM alias WHERE unit_key = l.unit_key AND person <> unit_key)
 		THEN l.data -> 'unit'
 END`
 
 const (
 	isMergedSQL      = `(SELECT person FROM alias WHERE unit_key = l.unit_key) = (SELECT person FROM alias WHERE unit_key = l.other_key)`
-	classifyMergeSQL = `CASE WHEN ` + unerasedIDSQL + ` IS NOT NULL THEN '` + pending + `'` + whenErasedSQL + ` WHEN ` + isMergedSQL + thenPresent + elsePending
-	checkMergeSQL    = `CASE` + whenErasedSQL + ` WHEN ` + isMergedSQL + thenRecovered + ` ELSE '` + wire.Conflicting + `' END`
+	classifyMergeSQL = `CASE WHEN ` + unerasedIDSQL + ` IS NOT NULL THEN '` + pending + `'` + whenErasedSQL + ` WHEN ` + isMergedSQL + thenPresent + `
+	WHEN ` + mayBeReusedSQL + ` THEN '` + wire.NewAccount + `'` + elsePending
+	checkMergeSQL = `CASE` + whenErasedSQL + ` WHEN ` + isMergedSQL + thenRecovered + ` ELSE '` + wire.Conflicting + `' END`
 )
 
 const (
@@ -119,16 +125,19 @@ const (
 	// joinStoredEventSQL decodes the lost event e, and finds the stored event s with the same ID.
 	joinStoredEventSQL = `
 CROSS JOIN LATERAL jsonb_populate_record(NULL::event, l.data) e
-LEFT JOIN LATERAL (SELECT id, type, sender, created_at, received_at FROM event WHERE id = e.id LIMIT 1) s ON true`
+LEFT JOIN LATERAL (SELECT id, unit_key, type, sender, created_at, received_at, properties FROM event WHERE id = e.id LIMIT 1) s ON true`
 
 	isVersionSQL = `(num_nonnulls(e.valid_from, e.valid_until) > 0 OR e.type = '` + ordertable.MovedType + `')`
 
 	// wasSentAgainSQL is true if the stored event has no creation stamp, and so is dated by a later arrival than the lost event.
 	wasSentAgainSQL = `s.sender = e.sender AND s.created_at IS NULL AND s.received_at > e.received_at`
 
-	// A stored event changes only if the lost event was voided, was sent again, or takes precedence by the rules of the events API.
+	// hasAddedPropertiesSQL is true if an import has given the lost event a property that the stored event lacks.
+	hasAddedPropertiesSQL = `s.type = e.type AND s.received_at = e.received_at AND e.properties || coalesce(s.properties, '{}') <> coalesce(s.properties, '{}')`
+
+	// A stored event changes only if the lost event was voided, was sent again, has more properties, or takes precedence by the rules of the events API.
 	classifyEventSQL = `CASE
-	WHEN e.type = '(' || s.type || ')' THEN '` + pending + `'
+	WHEN e.type = '(' || s.type || ')' OR s.unit_key = l.unit_key AND ` + hasAddedPropertiesSQL + ` THEN '` + pending + `'
 	WHEN s.id IS NOT NULL AND (
 		(s.sender > e.sender OR s.sender = e.sender AND s.created_at > e.created_at OR ` + wasSentAgainSQL + `) IS NOT TRUE
 		OR e.is_from_sql OR ` + isVersionSQL + ` OR ` + isErasedSQL + `

@@ -251,3 +251,36 @@ func TestSpool_discardsRowsAfterRestore(t *testing.T) {
 		t.Error("the node would save the history again")
 	}
 }
+
+// The sign-ups of the accounts 2 and 3 are lost, so the application gives these numbers to other users.
+func TestRecovery_skipsMergesIntoReusableAccountIDs(t *testing.T) {
+	t.Parallel()
+	ctx, shared := t.Context(), startExperiment(t)
+	shared.assign("1")
+	lost, current, h := shared.fork()
+	for _, ids := range [][2]string{{"known", "1"}, {"alice", "2"}, {"erased", "3"}, {"random", "7f3a"}} {
+		testkit.NoError(t, lost.Alias(ctx, user(ids[0]), user(ids[1])))
+	}
+	testkit.NoError(t, current.Alias(ctx, user("bob"), user("2")))
+	testkit.NoError(t, current.Alias(ctx, user("carol"), user("3")))
+	testkit.Must(current.ForgetUnit(ctx, user("erased")))(t)
+	current.expectRecovery(lost, h, "merge recovered 2", "merge erased 1", "merge new_account 1")
+	current.expect(`SELECT string_agg(u.id || '>' || p.id, ' ' ORDER BY u.id) FROM alias, unit u, unit p WHERE u.key = unit_key AND p.key = person AND u.key <> p.key`,
+		"bob>2 carol>3 known>1 random>7f3a")
+}
+
+func TestRecovery_repeatsChangesOfStoredEvents(t *testing.T) {
+	t.Parallel()
+	ctx, shared := t.Context(), startExperiment(t)
+	shared.assign("voided")
+	enriched, voided := purchase("enriched", "", 0, 500), purchase("voided", "", 0, 500)
+	shared.record(enriched, voided)
+	lost, current, h := shared.fork()
+	testkit.NoError(t, lost.VoidEvent(ctx, voided.ID))
+	for s, properties := range map[*site]string{&lost: `{"device": "phone", "plan": "free"}`, &current: `{"plan": "pro"}`} {
+		testkit.Must(s.pool.Exec(ctx, `UPDATE event SET properties = $1 WHERE id = $2`, properties, [16]byte(enriched.ID)))(t) // as an import does
+	}
+	current.expectRecovery(lost, h, "event recovered 2")
+	current.expect(`SELECT string_agg(concat(type, properties), ' ' ORDER BY properties) FROM event`, `purchase{"plan": "pro", "device": "phone"} (purchase)`)
+	current.expect(`SELECT count(*) FROM input_change WHERE kind = 'retractions'`, "1")
+}

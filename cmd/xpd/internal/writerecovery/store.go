@@ -12,6 +12,7 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/internal/dblock"
 	"github.com/xpd-platform/xpd/internal/eventfields"
+	"github.com/xpd-platform/xpd/internal/inputs"
 	"github.com/xpd-platform/xpd/internal/lostwrites/late"
 	"github.com/xpd-platform/xpd/internal/ordertable"
 )
@@ -123,7 +124,17 @@ func (b batch) storeExposures(ctx context.Context) error {
 // voidEventsSQL voids the stored events that the lost history had voided.
 const voidEventsSQL = `
 WITH voided AS MATERIALIZED (SELECT (data ->> 'id')::uuid AS id, data ->> 'type' AS type FROM lost_write l WHERE ` + isPendingSQL + ` AND data ->> 'type' LIKE '(%')
-UPDATE event e SET type = v.type FROM voided v WHERE e.id = ANY (ARRAY(SELECT id FROM voided)) AND e.id = v.id AND v.type = '(' || e.type || ')'`
+UPDATE event e SET type = v.type FROM voided v WHERE e.id = ANY (ARRAY(SELECT id FROM voided)) AND e.id = v.id AND v.type = '(' || e.type || ')'
+RETURNING e.id`
+
+// addPropertiesSQL gives the stored events the properties that a lost import has added. As in an import, a stored value never changes.
+const addPropertiesSQL = `
+WITH lost AS MATERIALIZED (
+	SELECT l.unit_key AS lost_key, e.* FROM lost_write l, jsonb_populate_record(NULL::event, l.data) e WHERE ` + isPendingSQL + ` AND e.properties IS NOT NULL
+)
+UPDATE event s SET properties = e.properties || coalesce(s.properties, '{}')
+FROM lost e
+WHERE s.id = ANY (ARRAY(SELECT id FROM lost)) AND s.id = e.id AND s.unit_key = e.lost_key AND ` + hasAddedPropertiesSQL
 
 // restoreArrivalsSQL gives the events that were sent again the time of their first arrival. A repeated purchase would otherwise count as
 // sent after its corrections. An event without a time of its own has got the time of the second arrival, which is replaced too.
@@ -138,15 +149,25 @@ WHERE s.id = ANY (ARRAY(SELECT id FROM lost)) AND s.id = e.id AND s.unit_key = e
 	AND (s.type, ` + eventfields.ListSQL(eventfields.Plain(), "s.") + `) IS NOT DISTINCT FROM (e.type, ` + eventfields.ListSQL(eventfields.Plain(), "e.") + `)`
 }
 
-func (b batch) storeEvents(ctx context.Context) error {
-	err := b.write(ctx, func(ctx context.Context, tx pgx.Tx) error {
-		if _, err := tx.Exec(ctx, restoreArrivalsSQL(), b.args()...); err != nil {
+// changeStoredEvents repeats the lost changes of the events that the cluster has.
+func (b batch) changeStoredEvents(ctx context.Context, tx pgx.Tx) error {
+	for _, sql := range []string{restoreArrivalsSQL(), addPropertiesSQL} {
+		if _, err := tx.Exec(ctx, sql, b.args()...); err != nil {
 			return err
 		}
-		_, err := tx.Exec(ctx, voidEventsSQL, b.args()...)
-		return err
-	})
-	if err != nil {
+	}
+	rows, _ := tx.Query(ctx, voidEventsSQL, b.args()...) //nolint:rowserrcheck // CollectRows returns the error.
+	voided, err := pgx.CollectRows(rows, pgx.RowTo[[16]byte])
+	for _, id := range voided {
+		if err == nil {
+			err = inputs.RecordVoidedEvent(ctx, tx, id, experiment.ClockSkew)
+		}
+	}
+	return err
+}
+
+func (b batch) storeEvents(ctx context.Context) error {
+	if err := b.write(ctx, b.changeStoredEvents); err != nil {
 		return err
 	}
 	columns := unitColumnsSQL + `, e.id, e.type, e.occurred_at, e.received_at, coalesce(e.sender, 0), e.created_at, ` + ordertable.IndexedSQL + `, ` +
