@@ -7,7 +7,7 @@ BEGIN
     PERFORM set_config('lock_timeout', '100ms', true);
     LOOP
         BEGIN
-            -- The time of the sign-in that first merged this ID. It is null if the ID began as an account's ID, or if an earlier release stored the row.
+            -- When xpd gave the ID its current person. It is null in the person's own row, and if an earlier release has stored the row.
             ALTER TABLE alias ADD COLUMN merged_at timestamptz;
             EXIT;
         EXCEPTION WHEN lock_not_available OR deadlock_detected THEN

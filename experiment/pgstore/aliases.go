@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/pgtype/zeronull"
 
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/experiment/pgstore/internal/tables"
@@ -74,7 +73,7 @@ func (s *Store) storeFirstAlias(ctx context.Context, q aliasRequest) (rejection,
 		if err := requireForm3(ctx, tx, "from", "merged IDs"); err != nil {
 			return false, err
 		}
-		j := newAliasBatch([]aliasRequest{q})
+		j := newAliasBatch([]aliasRequest{q}, s.timestamp())
 		err = j.run(ctx, tx)
 		rejection = j.rejections[0]
 		return false, err
@@ -87,7 +86,7 @@ func (s *Store) storeFirstAlias(ctx context.Context, q aliasRequest) (rejection,
 func (s *Store) flushAliases(ctx context.Context, requests []aliasRequest) ([]error, error) {
 	var j *aliasBatch
 	err := pgtx.Write(ctx, s.db, func(ctx context.Context, tx pgx.Tx) error {
-		j = newAliasBatch(requests)
+		j = newAliasBatch(requests, s.timestamp())
 		return j.run(ctx, tx)
 	})
 	if err != nil {
@@ -100,21 +99,17 @@ func (s *Store) flushAliases(ctx context.Context, requests []aliasRequest) ([]er
 // aliasBatch holds the state of one attempt to merge a batch of identities.
 type aliasBatch struct {
 	requests   []aliasRequest
+	now        time.Time
 	rejections []error // one per request; nil if the IDs are now merged
 	erased     []int   // the positions of the IDs that were erased after their request's time, with two positions per request
 
 	// Both maps (experiment.People) map each ID to its canonical ID, which represents the identity and is stored as alias.person.
 	before, after experiment.People // before and after the merges of this batch
 	changedIDs    [][16]byte        // all IDs of the merged identities
-
-	mergedAt map[experiment.UnitKey]time.Time // the sign-ins by which this batch merges IDs into other IDs
 }
 
-func newAliasBatch(requests []aliasRequest) *aliasBatch {
-	return &aliasBatch{
-		requests: requests, rejections: make([]error, len(requests)), before: experiment.People{}, after: experiment.People{},
-		mergedAt: map[experiment.UnitKey]time.Time{},
-	}
+func newAliasBatch(requests []aliasRequest, now time.Time) *aliasBatch {
+	return &aliasBatch{requests: requests, now: now, rejections: make([]error, len(requests)), before: experiment.People{}, after: experiment.People{}}
 }
 
 const (
@@ -129,9 +124,9 @@ WHERE m.unit_key = ANY ($1::uuid[])`
 
 	writeAliasesSQL = `
 INSERT INTO alias (unit_key, person, changed, merged_at)
-SELECT unit_key, person, pg_current_xact_id()::text::bigint, merged_at
-FROM unnest($1::uuid[], $2::uuid[], $3::timestamptz[]) AS a (unit_key, person, merged_at)
-ON CONFLICT (unit_key) DO UPDATE SET person = excluded.person, changed = excluded.changed`
+SELECT unit_key, person, pg_current_xact_id()::text::bigint, CASE WHEN unit_key <> person THEN $3::timestamptz END
+FROM unnest($1::uuid[], $2::uuid[]) AS a (unit_key, person)
+ON CONFLICT (unit_key) DO UPDATE SET person = excluded.person, changed = excluded.changed, merged_at = excluded.merged_at`
 
 	// insertAliasConflictsSQL excludes an identity from the reports of a run if the identity had two treatments in the
 	// run ("mixed"), was also in another running or paused experiment of the layer ("twice"), or includes a tester of the running or
@@ -176,7 +171,7 @@ func (j *aliasBatch) run(ctx context.Context, tx pgx.Tx) error {
 		old := j.after.Of(to)
 		merged, err := j.after.Join(from, to)
 		if j.rejections[i] = err; merged {
-			canonicalIDs, j.mergedAt[from] = append(canonicalIDs, from, old), q.at
+			canonicalIDs = append(canonicalIDs, from, old)
 		}
 	}
 	if len(canonicalIDs) == 0 {
@@ -221,7 +216,6 @@ func (j *aliasBatch) write(ctx context.Context, tx pgx.Tx, canonicalIDs [][16]by
 		changed[j.after.Of(s)] = true
 	}
 	var ids, canonicalOfIDs, identities [][16]byte
-	var times []zeronull.Timestamptz
 	for _, id := range slices.SortedFunc(maps.Keys(j.after), func(a, b experiment.UnitKey) int { return bytes.Compare(a[:], b[:]) }) {
 		canonical := j.after[id]
 		if !changed[canonical] {
@@ -232,7 +226,7 @@ func (j *aliasBatch) write(ctx context.Context, tx pgx.Tx, canonicalIDs [][16]by
 			identities = append(identities, id)
 		}
 		if id == canonical || j.before[id] != canonical {
-			ids, canonicalOfIDs, times = append(ids, id), append(canonicalOfIDs, canonical), append(times, zeronull.Timestamptz(j.mergedAt[id]))
+			ids, canonicalOfIDs = append(ids, id), append(canonicalOfIDs, canonical)
 		}
 	}
 	units := map[experiment.UnitKey]experiment.Unit{}
@@ -245,7 +239,7 @@ func (j *aliasBatch) write(ctx context.Context, tx pgx.Tx, canonicalIDs [][16]by
 	var b pgx.Batch
 	b.Queue(lockIdentitiesSQL, lockStripes(canonicalIDs))
 	b.Queue(tables.InsertUnitsSQL, u.Keys, u.Types, u.IDs)
-	b.Queue(writeAliasesSQL, ids, canonicalOfIDs, times)
+	b.Queue(writeAliasesSQL, ids, canonicalOfIDs, j.now)
 	b.Queue(insertAliasConflictsSQL, identities)
 	return tx.SendBatch(ctx, &b).Close()
 }

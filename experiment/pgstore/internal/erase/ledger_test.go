@@ -3,6 +3,7 @@ package erase_test
 import (
 	"fmt"
 	"math/rand/v2"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -203,5 +204,21 @@ func TestApply_sparesTheAccountOfALaterMerge(t *testing.T) {
 	restored.apply(original.ledger)
 	if got, want := restored.describe(), original.describe(); got != want || restored.erasedAt(account) != original.erasedAt(account) {
 		t.Errorf("got:\n%s\nwant:\n%s", got, want)
+	}
+}
+
+func TestApply_sparesTheAccountOfAQueuedMerge(t *testing.T) {
+	t.Parallel()
+	const device, account = 1, 2
+	original, restored := newSite(t), newSite(t)
+	restored.act(1, account, "")
+	signedIn := restored.now()
+	original.seconds.Store(10)
+	testkit.Must(original.ForgetUnit(t.Context(), storetest.User(device)))(t)
+	restored.seconds.Store(20)
+	testkit.NoError(t, restored.AliasAt(t.Context(), storetest.User(device), storetest.User(account), signedIn))
+	restored.apply(original.ledger)
+	if got := restored.describe(); !strings.Contains(got, "2 event") {
+		t.Errorf("the account has lost its event:\n%s", got)
 	}
 }
