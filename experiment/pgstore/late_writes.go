@@ -22,7 +22,7 @@ func (w lateWriter) WriteAssignments(ctx context.Context, decisions []experiment
 func (w lateWriter) WriteExposures(ctx context.Context, exposures []late.Exposure) error {
 	rows := make([]exposureRow, len(exposures))
 	for i, x := range exposures {
-		rows[i] = exposureRow{rowKey: rowKey{x.AssignmentKey, x.RunID}, reportedKey: x.Unit.Key(), at: x.At, trustedAt: x.At, isTrusted: true}
+		rows[i] = exposureRow{rowKey: rowKey{x.AssignmentKey, x.RunID}, reportedKey: x.ReportedKey, at: x.At, trustedAt: x.At, isTrusted: true}
 	}
 	_, err := writeExposures(ctx, w.db, rows)
 	return err

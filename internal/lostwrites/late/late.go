@@ -20,7 +20,7 @@ type Writer interface { //nolint:iface,interfacebloat // The store and the recov
 
 // Exposure is an exposure in a known run.
 type Exposure struct {
-	Unit          experiment.Unit
+	ReportedKey   experiment.UnitKey // the unit that the application has named
 	AssignmentKey experiment.UnitKey // the unit, or the merged ID that has the unit's assignment
 	RunID         int32
 	At            time.Time

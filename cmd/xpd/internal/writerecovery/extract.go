@@ -36,13 +36,14 @@ LEFT JOIN treatment t ON t.experiment_id = x.id AND t.no = a.treatment
 LEFT JOIN experiment_version v ON v.experiment_id = x.id AND v.version = a.version`
 )
 
-// changesSQL lists the versions of all definitions, and the decisions about single units. It has no parameters, so that it can also
-// describe the current history.
+// changesSQL lists the versions and deletions of all definitions, and the decisions about single units. It has no parameters, so that it
+// can also describe the current history.
 const changesSQL = `
 SELECT w.xmin, NULL::uuid AS unit_key, w.at, 'experiment' AS object, x.key, w.version, n.author, n.reason, w.state, w.definition
 FROM experiment_version w JOIN experiment x ON x.id = w.experiment_id LEFT JOIN change_note n USING (change_id)
 UNION ALL SELECT xmin, NULL, at, kind, key, version, author, reason, NULL, definition FROM target_version
 UNION ALL SELECT xmin, NULL, at, 'metric', key, version, author, reason, NULL, definition FROM shared_metric
+UNION ALL SELECT xmin, NULL, at, split_part(object, ' ', 1), split_part(object, ' ', 2), NULL, author, reason, 'deleted', NULL FROM definition_deletion
 UNION ALL SELECT xmin, unit_key, at, 'exclusion', '', NULL, NULL, reason, NULL, NULL FROM exclusion
 UNION ALL SELECT w.xmin, unit_key, at, 'tester', x.key, NULL, NULL, NULL, treatment, NULL FROM forced w JOIN experiment x ON x.id = w.experiment_id`
 
@@ -71,13 +72,14 @@ SELECT u.key, NULL, erased_at(u.key), jsonb_build_object(` + unitSQL + `, ` + ru
 FROM assignment_conflict w` + joinRunSQL + `
 WHERE lost(w)`
 
-// An exposure is saved under the ID that the application has named, whose history the variance reduction reads.
+// An exposure is saved under the ID that the application has named, whose history the variance reduction reads. An exposure that
+// waits for its assignment may have only the unit's key. That unit is not erased, because an erasure deletes such exposures.
 const extractExposuresSQL = `
-SELECT u.key, NULL, w.at, jsonb_build_object(` + unitSQL + `, ` + assignmentSQL + `, 'exposed_at', w.at)
+SELECT CASE WHEN w.is_early THEN w.unit_key ELSE u.key END, NULL, w.at, jsonb_build_object(` + unitSQL + `, ` + assignmentSQL + `, 'exposed_at', w.at)
 FROM (
-	SELECT coalesce(reported_key, unit_key) AS unit_key, unit_key AS assignment_key, run_id, exposed_at AS at FROM exposure w WHERE lost(w)
+	SELECT coalesce(reported_key, unit_key) AS unit_key, unit_key AS assignment_key, run_id, exposed_at AS at, false AS is_early FROM exposure w WHERE lost(w)
 	UNION ALL
-	SELECT coalesce(reported_key, unit_key), unit_key, run_id, first_at FROM early_exposure w
+	SELECT coalesce(reported_key, unit_key), unit_key, run_id, first_at, true FROM early_exposure w
 	WHERE lost(w) AND NOT EXISTS (SELECT FROM exposure WHERE unit_key = w.unit_key AND run_id = w.run_id)
 ) w` + joinAssignmentSQL
 

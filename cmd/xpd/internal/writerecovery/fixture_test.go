@@ -32,10 +32,11 @@ type site struct {
 	stop func()
 }
 
-func startSite(t *testing.T, pool *pgxpool.Pool) site {
+func startSite(t *testing.T, pool *pgxpool.Pool, rewindMark int64) site {
 	t.Helper()
 	store := testkit.Must(pgstore.New(pgstore.Options{
 		DB: pgtest.DB{Pool: pool}, Now: time.Now, Logger: slog.New(slog.DiscardHandler), Registry: prometheus.NewRegistry(),
+		RewindMark: func() int64 { return rewindMark },
 		ListenConn: func(ctx context.Context) (*pgx.Conn, error) { return pgx.ConnectConfig(ctx, pool.Config().ConnConfig) },
 	}))(t)
 	ctx, cancel := context.WithCancel(t.Context())
@@ -56,7 +57,7 @@ func splitButton(green int) experiment.Definition {
 // startExperiment returns a site with the running experiment button.
 func startExperiment(t *testing.T) site {
 	t.Helper()
-	s := startSite(t, apitest.NewDB(t))
+	s := startSite(t, apitest.NewDB(t), 0)
 	testkit.Must(s.CreateLayer(t.Context(), experiment.Layer{Key: "page", UnitType: "user"}))(t)
 	testkit.Must(s.CreateExperiment(t.Context(), splitButton(1)))(t)
 	testkit.Must(s.MoveExperiment(t.Context(), "button", experiment.StateRunning, 0))(t)
@@ -78,7 +79,7 @@ func (s site) fork() (lost, current site, h lostwrites.History) {
 		pool.Close()
 		testkit.Must(other.Exec(context.WithoutCancel(ctx), "DROP DATABASE "+config.ConnConfig.Database+" WITH (FORCE)"))(s.t)
 	})
-	return startSite(s.t, pool), startSite(s.t, s.pool), h
+	return startSite(s.t, pool, 0), startSite(s.t, s.pool, 1), h
 }
 
 func (s site) query(sql string, args ...any) (text string) {

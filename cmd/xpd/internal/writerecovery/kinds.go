@@ -49,7 +49,8 @@ const classifyChangeSQL = `CASE
 	WHEN (l.data ->> 'object' IN ('exclusion', 'tester')) IS NOT FALSE AND ` + isErasedSQL + ` THEN '` + wire.Erased + `'
 	WHEN EXISTS (
 		SELECT FROM (` + changesSQL + `) c
-		WHERE c.object = l.data ->> 'object' AND c.key = l.data ->> 'key' AND c.at = l.at AND (c.unit_key = l.unit_key OR c.version = (l.data ->> 'version')::int8)
+		WHERE c.object = l.data ->> 'object' AND c.key = l.data ->> 'key' AND c.at = l.at
+			AND (c.unit_key = l.unit_key OR c.state = 'deleted' OR c.version = (l.data ->> 'version')::int8)
 	)` + thenPresent + ` ELSE '` + wire.Definition + `' END`
 
 // mayBeReusedSQL is true if a merge's account may be a number from a sequence of an application's database on this cluster. The
@@ -57,10 +58,9 @@ const classifyChangeSQL = `CASE
 const mayBeReusedSQL = `((l.data ->> 'is_new_account')::bool AND l.data #>> '{to,id}' ~ '^[0-9]+$' AND EXISTS (
 	SELECT FROM pg_database WHERE NOT datistemplate AND datname NOT IN ('postgres', current_database()))) IS TRUE`
 
-// unerasedIDSQL gives the ID that an erasure has missed because its merge was lost, or null. An ID that has since become a part of
-// another user's identity is not erased.
+// unerasedIDSQL gives the anonymous ID that the erasure of an account has missed because their merge was lost, or null. An ID that has since
+// become a part of another user's identity is not erased. As with any late merge, the erasure of an anonymous ID does not extend to the account.
 const unerasedIDSQL = `CASE
-	WHEN l.at < erased_at(l.unit_key) AND l.at >= erased_at(l.other_key) AND NOT ` + mayBeReusedSQL + ` THEN l.data -> 'to'
 	WHEN l.at < erased_at(l.other_key) AND l.at >= erased_at(l.unit_key) AND NOT EXISTS (SELECT FROM alias WHERE unit_key = l.unit_key AND person <> unit_key)
 		THEN l.data -> 'unit'
 END`
@@ -106,7 +106,8 @@ LEFT JOIN LATERAL (
 	) THEN '` + wire.Conflicting + `' ELSE '` + wire.Rejected + `' END`
 
 	classifyAssignmentSQL = `CASE` + whenErasedSQL + whenDefinitionLostSQL + ` WHEN a.assigned_at <= l.at` + thenPresent + elsePending
-	checkAssignmentSQL    = `CASE` + whenErasedSQL + ` WHEN a.unit_key IS NOT NULL` + thenRecovered + ` ELSE ` + explainUnassignedSQL + ` END`
+	checkAssignmentSQL    = `CASE` + whenErasedSQL + ` WHEN a.assigned_at <= l.at` + thenRecovered + `
+	WHEN a.unit_key IS NOT NULL THEN '` + wire.Rejected + `' ELSE ` + explainUnassignedSQL + ` END`
 
 	isConflictingSQL    = `EXISTS (SELECT FROM assignment_conflict WHERE run_id = r.id AND unit_key = l.unit_key)`
 	classifyConflictSQL = `CASE` + whenErasedSQL + whenRunLostSQL + ` WHEN ` + isConflictingSQL + thenPresent + elsePending

@@ -164,7 +164,8 @@ func TestRecovery_keepsTheIDThatAnExposureNamed(t *testing.T) {
 	current.expect(`SELECT a.id || ' ' || r.id FROM exposure JOIN unit a ON a.key = unit_key JOIN unit r ON r.key = reported_key`, "account visitor")
 }
 
-// The new primary knows no merges, so its erasures have missed the other IDs of these users.
+// The new primary knows no merges, so its erasures have missed the other IDs of these users. As with any late merge, the erasure of an
+// anonymous ID does not extend to the account, because the device may be shared.
 func TestRecovery_extendsErasureToMergedIDs(t *testing.T) {
 	t.Parallel()
 	ctx, shared := t.Context(), startExperiment(t)
@@ -181,8 +182,8 @@ func TestRecovery_extendsErasureToMergedIDs(t *testing.T) {
 	testkit.Must(current.ForgetUnit(ctx, user("phone2")))(t)
 	for _, h.ID = range []string{"primary", "standby"} {
 		current.recoverFrom(lost.save(h), rand.New(rand.NewPCG(1, 2)))
-		current.expect(`SELECT string_agg(id, ' ' ORDER BY id) FROM unit`, "kiosk phone3 returned stranger")
-		current.expect(`SELECT count(*) FROM lost_write WHERE data::text ~ '(phone|laptop|account)[12]'`, "0")
+		current.expect(`SELECT string_agg(id, ' ' ORDER BY id) FROM unit`, "account2 kiosk laptop2 phone3 returned stranger")
+		current.expect(`SELECT count(*) FROM lost_write WHERE data::text ~ 'phone[12]|(laptop|account)1'`, "0")
 	}
 }
 
@@ -231,6 +232,39 @@ func TestRecovery_repeatsImportOfPastAssignments(t *testing.T) {
 	current.expectRecovery(lost, h, "assignment recovered 1", "exposure recovered 1")
 	const timesSQL = `SELECT concat_ws(' ', assigned_at, exposed_at, a.imported_at IS NOT NULL) FROM assignment a JOIN exposure USING (unit_key)`
 	current.expect(timesSQL, lost.query(timesSQL))
+}
+
+func TestRecovery_repeatsImportThatPredatesLiveAssignment(t *testing.T) {
+	t.Parallel()
+	shared := startExperiment(t)
+	rows := []experiment.ImportedAssignment{{Unit: user("live"), Treatment: shared.assign("live"), At: time.Now().Add(-48 * time.Hour)}}
+	testkit.Must(shared.Expose(t.Context(), user("live"), []experiment.ExposureRequest{{Experiment: "button", At: time.Now()}}))(t)
+	lost, current, h := shared.fork()
+	testkit.Must(lost.ImportAssignments(t.Context(), experiment.AssignmentImport{Experiment: "button", UnitType: "user", Exposed: true, Rows: rows}))(t)
+	current.expectRecovery(lost, h, "assignment recovered 1", "exposure recovered 1")
+	const timesSQL = `SELECT concat_ws(' ', assigned_at, exposed_at, attributes) FROM assignment a JOIN exposure USING (unit_key)`
+	current.expect(timesSQL, lost.query(timesSQL))
+}
+
+// The exposure has overtaken its assignment, so the lost history has only the unit's key.
+func TestRecovery_keepsExposureThatWaitsForItsAssignment(t *testing.T) {
+	t.Parallel()
+	lost, current, h := startExperiment(t).fork()
+	current.assign("early")
+	testkit.Must(lost.pool.Exec(t.Context(), `INSERT INTO early_exposure (unit_key, run_id, first_at, last_at, received_at) SELECT $1, id, now(), now(), now() FROM run`,
+		[16]byte(user("early").Key())))(t)
+	current.expectRecovery(lost, h, "exposure recovered 1")
+	current.expect(`SELECT u.id FROM exposure JOIN unit u ON u.key = unit_key`, "early")
+}
+
+func TestRecovery_listsDeletions(t *testing.T) {
+	t.Parallel()
+	shared := startExperiment(t)
+	testkit.Must(shared.PutSegment(t.Context(), experiment.Segment{Key: "staff"}, 0))(t)
+	lost, current, h := shared.fork()
+	testkit.NoError(t, lost.DeleteSegment(t.Context(), "staff"))
+	current.expectRecovery(lost, h, "change lost_definition 1")
+	current.expect(`SELECT concat_ws(' ', data ->> 'object', data ->> 'key', data ->> 'state') FROM lost_write`, "segment staff deleted")
 }
 
 func TestSpool_discardsRowsAfterRestore(t *testing.T) {

@@ -65,8 +65,9 @@ type lostAssignment struct {
 	isImport bool // An import has stored the row, and can store it again.
 }
 
+// An import does not mark the assignments that it has only made earlier, but only an import can date an assignment before its run.
 const assignmentColumnsSQL = unitColumnsSQL + `, l.at, x.key, r.no, l.data ->> 'treatment', v.version, l.data -> 'attributes',
-	(l.data ->> 'is_imported')::bool AND x.run_id = r.id AND x.state <> 'archived'`
+	((l.data ->> 'is_imported')::bool OR l.at < r.started_at AND a.unit_key IS NOT NULL) AND x.run_id = r.id AND x.state <> 'archived'`
 
 func scanAssignment(row pgx.CollectableRow) (a lostAssignment, err error) {
 	g := &a.given
@@ -111,8 +112,8 @@ FROM lost_write l`+joinStoredRunSQL+` WHERE `+isPendingSQL+` AND l.unit_key IS N
 }
 
 func (b batch) storeExposures(ctx context.Context) error {
-	exposures, err := readPending(ctx, b, unitColumnsSQL+`, coalesce(a.unit_key, l.unit_key), r.id, l.at`, func(row pgx.CollectableRow) (x late.Exposure, err error) {
-		err = row.Scan(&x.Unit.Type, &x.Unit.ID, (*[16]byte)(&x.AssignmentKey), &x.RunID, &x.At)
+	exposures, err := readPending(ctx, b, `l.unit_key, coalesce(a.unit_key, l.unit_key), r.id, l.at`, func(row pgx.CollectableRow) (x late.Exposure, err error) {
+		err = row.Scan((*[16]byte)(&x.ReportedKey), (*[16]byte)(&x.AssignmentKey), &x.RunID, &x.At)
 		return x, err
 	})
 	if err != nil || len(exposures) == 0 {
