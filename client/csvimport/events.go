@@ -284,7 +284,11 @@ func (p *eventParser) parse(row tabular.Row) ([]client.ImportedEvent, error) {
 	}
 	p.audit.checkLine(fields, events)
 	for i := range events {
-		events[i].ID = p.eventID(sourceID, events[i], happened && i == len(events)-1 && p.log.isRefund(fields))
+		identity, isPurchase := events[i], happened && i == len(events)-1
+		if isPurchase && p.money.order >= 0 { // The IDs of stored events depend on the cell, even if the cell is a placeholder.
+			identity.OrderID = tabular.Trim(fields[p.money.order])
+		}
+		events[i].ID = p.eventID(sourceID, identity, isPurchase && p.log.isRefund(fields))
 		p.duplicates.addEvent(sourceID, events[i])
 		p.item.countMissing(events[i])
 		p.orders.addEvent(events[i])

@@ -8,6 +8,7 @@ import (
 	"unicode"
 
 	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/client/csvimport/internal/orderid"
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/internal/words"
 	"github.com/xpd-platform/xpd/tabular"
@@ -239,7 +240,7 @@ func (m *moneyColumns) read(fields []string, e client.ImportedEvent) (client.Imp
 	}
 	e.Currency = currency
 	if m.order >= 0 {
-		if e.OrderID, err = cells.ID(fields[m.order]); err != nil {
+		if e.OrderID, err = readOrderID(fields[m.order]); err != nil {
 			return e, false, fmt.Errorf("order ID: %w", err)
 		}
 	}
@@ -265,6 +266,14 @@ func (m *moneyColumns) read(fields []string, e client.ImportedEvent) (client.Imp
 		}
 	}
 	return e, true, nil
+}
+
+// readOrderID returns the order ID in a cell, or "" for a placeholder.
+func readOrderID(cell string) (string, error) {
+	if orderid.IsPlaceholder(tabular.Trim(cell)) {
+		return "", nil
+	}
+	return cells.ID(cell)
 }
 
 func isCurrencyCode(s string) bool {

@@ -160,6 +160,10 @@ func (e *eventTarget) add(part *Part, l Line, fields []string, now time.Time) er
 		ChangedAt: in.ChangedAt.UTC(), ClearedProperties: in.ClearedProperties,
 	}
 	if event.Order, _ = experiment.AdmitOrder(in.OrderID); e.sumLines && in.ItemsTotal != nil && event.Order == "" {
+		if cell := e.order(fields); cell != "" {
+			return fmt.Errorf("%s: %.40q is a placeholder for a missing ID, so sum_lines cannot find the order's other lines: give the order its own ID",
+				e.mapping.OrderColumn, cell)
+		}
 		return errors.New(e.mapping.OrderColumn + " is empty")
 	}
 	if event.ChangedAt.IsZero() {

@@ -282,7 +282,7 @@ func TestOrders_lineItemsGetARemark(t *testing.T) {
 		func(e *csvimport.Events) { e.ItemColumn = "sum" },
 		func(e *csvimport.Events) { e.IDColumn = "sum" },
 	} {
-		order := fmt.Sprint(i)
+		order := fmt.Sprint(i + 1)
 		remarks := b.newImportLoader(change)(orderLine(order, "ann:10"), orderLine("other", "ann:10"), orderLine(order, "ann:20"), orderLine(order, "ann:30"))
 		b.expectContains(remarks, `2 rows repeated the order ID of an earlier row, first for order "`+order+`"`)
 	}
