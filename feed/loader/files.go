@@ -13,6 +13,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/xpd-platform/xpd/feed/convert"
+	"github.com/xpd-platform/xpd/feed/internal/filename"
 	"github.com/xpd-platform/xpd/feed/internal/paging"
 	"github.com/xpd-platform/xpd/feed/source"
 	"github.com/xpd-platform/xpd/feed/wire"
@@ -184,7 +185,7 @@ func (r *run) detectRename(ctx context.Context, f, previous file) (bool, error) 
 func (r *run) warnIfOutOfOrder(f file, reload bool) []string {
 	correctsOrders := r.To.Events != nil && r.To.Events.Order != "" && !reload
 	for name, loaded := range r.listed {
-		if loaded && name > f.Name && (r.To.Overwrites() || correctsOrders) {
+		if loaded && filename.Compare(name, f.Name) > 0 && (r.To.Overwrites() || correctsOrders) {
 			return []string{"the file was loaded after files with later names, so its rows replace the matching rows of those files"}
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/xpd-platform/xpd/feed"
+	"github.com/xpd-platform/xpd/feed/internal/filename"
 	"github.com/xpd-platform/xpd/feed/source"
 )
 
@@ -99,7 +100,7 @@ func (r *run) replaceTableRows(ctx context.Context, tx pgx.Tx, st *state, names 
 	if err := tx.SendBatch(ctx, &b).Close(); err != nil {
 		return fmt.Errorf("cannot delete the records of files that the source no longer has: %w", err)
 	}
-	removed, err := table{r.To.Table, r.Name}.copyFrom(ctx, tx, r.table())
+	removed, err := table{r.To.Table, r.Name}.copyFrom(ctx, tx, r.table(), names)
 	if err != nil {
 		return fmt.Errorf("update %s: %w", r.To, err)
 	}
@@ -110,8 +111,8 @@ func (r *run) replaceTableRows(ctx context.Context, tx pgx.Tx, st *state, names 
 }
 
 // copyFrom makes the feed's rows in t equal to the rows of staging, and returns how many rows it deleted.
-// Of rows with the same key, the last row of the last file wins. Unchanged rows are not written.
-func (t table) copyFrom(ctx context.Context, tx pgx.Tx, staging table) (removed int64, err error) {
+// Of rows with the same key, the last row of the last of the files wins. Unchanged rows are not written.
+func (t table) copyFrom(ctx context.Context, tx pgx.Tx, staging table, files []string) (removed int64, err error) {
 	// The staging table has no index on the key, and may have no statistics yet.
 	if _, err := tx.Exec(ctx, `SET LOCAL enable_nestloop = off; SET LOCAL jit = off`); err != nil {
 		return 0, err
@@ -123,11 +124,16 @@ func (t table) copyFrom(ctx context.Context, tx pgx.Tx, staging table) (removed 
 	if err != nil {
 		return 0, err
 	}
+	ranks := make(map[string]int, len(files))
+	for i, name := range slices.SortedFunc(slices.Values(files), filename.Compare) {
+		ranks[name] = i
+	}
 	_, err = tx.Exec(ctx, `
 		INSERT INTO `+t.name()+` (`+quoteColumns("", columns)+`)
-		SELECT * FROM (SELECT DISTINCT ON (`+key+`) `+quoteColumns("", columns)+` FROM `+staging.name()+` ORDER BY `+key+`, _file COLLATE "C" DESC, _line DESC) staged
+		SELECT * FROM (SELECT DISTINCT ON (`+key+`) `+quoteColumns("", columns)+` FROM `+staging.name()+`
+			ORDER BY `+key+`, ($1::jsonb -> _file)::integer DESC NULLS LAST, _line DESC) staged
 		WHERE NOT EXISTS (
 			SELECT FROM `+t.name()+` was WHERE `+sameKey+` AND ROW (`+quoteColumns("was.", compared)+`) IS NOT DISTINCT FROM ROW (`+quoteColumns("staged.", compared)+`))
-		ON CONFLICT (`+key+`) DO UPDATE SET (`+quoteColumns("", columns)+`) = ROW (`+quoteColumns("excluded.", columns)+`)`)
+		ON CONFLICT (`+key+`) DO UPDATE SET (`+quoteColumns("", columns)+`) = ROW (`+quoteColumns("excluded.", columns)+`)`, ranks)
 	return tag.RowsAffected(), err
 }

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/xpd-platform/xpd/feed"
+	"github.com/xpd-platform/xpd/feed/internal/filename"
 	"github.com/xpd-platform/xpd/feed/internal/paging"
 	"github.com/xpd-platform/xpd/internal/words"
 )
@@ -124,13 +125,14 @@ const maxFiles = 200_000
 
 var errTooManyFiles = fmt.Errorf("the source has more than %d files: move old files elsewhere, or narrow from.address", maxFiles)
 
-// List returns the files in name order, except those whose marker file, which signals a complete upload, is missing or outdated.
+// List returns the files in name order, with numbers compared by value. It omits the files whose marker file, which signals a
+// complete upload, is missing or outdated.
 func (s *Source) List(ctx context.Context) (files []File, err error) {
 	err = s.withStallTimeout(ctx, func(ctx context.Context, reportProgress func()) error {
 		files, err = s.backend.list(ctx, reportProgress)
 		return err
 	})
-	slices.SortFunc(files, func(a, b File) int { return strings.Compare(a.Name, b.Name) })
+	slices.SortFunc(files, func(a, b File) int { return filename.Compare(a.Name, b.Name) })
 	s.unmarked = slices.DeleteFunc(slices.Clone(files), func(f File) bool { return !f.unmarked })
 	return slices.DeleteFunc(files, func(f File) bool { return f.unmarked }), err
 }
