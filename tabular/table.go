@@ -60,6 +60,9 @@ type Row struct {
 	Numeric []bool
 	// ShownAsMoney lists the indexes of the numbers that a workbook displays with a currency or with decimal places.
 	ShownAsMoney []int
+	// Currencies has the currency that a workbook's number format displays, by the index of the field. A currency is a code
+	// such as EUR, or one of the symbols $, ¥, KR and FR, which several currencies share.
+	Currencies map[int]string
 	// Filled lists the indexes of the fields that Options.FillMerged has copied from a row above.
 	Filled []int
 	// Omitted marks the columns of Options.Later that a JSON or XML row or a sheet does not have at all, as opposed to

@@ -24,8 +24,8 @@ type workbook struct {
 	table      *Table
 	parts      map[string]*zip.File // the files in the archive, by lower-case name
 	sheets     []sheetEntry
-	styles     []numberStyle  // by the index of a cell style
-	currencies map[int]string // the currency that a cell style shows, by the style's index
+	styles     []numberStyle         // by the index of a cell style
+	currencies map[int]shownCurrency // the currency that a cell style shows, by the style's index
 	strings    sharedStrings
 
 	unpacked int64 // decompressed size of all parts so far, so that many small parts cannot evade the limits
@@ -161,8 +161,8 @@ func (b *workbook) readWorkbookElement(d *xmlDecoder, e xml.StartElement) error 
 // readStyles finds out how each cell style shows a number.
 func (b *workbook) readStyles(part string) error {
 	literal, custom := regexp.MustCompile(`"[^"]*"|[\\_*].|\[[^]]*]`), map[int]numberStyle{}
-	currencies := map[int]string{} // by the ID of a number format
-	b.currencies = map[int]string{}
+	currencies := map[int]shownCurrency{} // by the ID of a number format
+	b.currencies = map[int]shownCurrency{}
 	return b.visitMetadata(part, func(d *xmlDecoder, list xml.StartElement) error {
 		return d.eachChild(func(e xml.StartElement) error {
 			id, _ := strconv.Atoi(attributeOf(e, "numFmtId")) // The default, 0, is the format General.
@@ -171,7 +171,7 @@ func (b *workbook) readStyles(part string) error {
 				custom[id] = classifyFormat(id, strings.ToLower(attributeOf(e, "formatCode")), literal)
 				currencies[id] = findShownCurrency(attributeOf(e, "formatCode"))
 			case "cellXfs":
-				if currencies[id] != "" {
+				if currencies[id].symbol != "" {
 					b.currencies[len(b.styles)] = currencies[id]
 				}
 				style, known := custom[id]

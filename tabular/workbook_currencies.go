@@ -4,29 +4,39 @@ import (
 	"cmp"
 	"encoding/xml"
 	"fmt"
-	"regexp"
 	"strconv"
-	"strings"
+
+	"github.com/xpd-platform/xpd/tabular/internal/numfmt"
 )
 
-// currencyFormat matches the currency of a format code: [$CHF-807], a quoted code in capitals, or a symbol. [$-407] is only a
-// locale, and _€ is only a space.
-var currencyFormat = regexp.MustCompile(`\[\$([^]-]{1,8})[]-]|" ?([A-Z]{3}) ?"|(?:^|[^[_])(\p{Sc})`)
-
-// findShownCurrency returns the currency that a number format displays, or "".
-func findShownCurrency(code string) string {
-	m := currencyFormat.FindStringSubmatch(code)
-	if m == nil {
-		return ""
-	}
-	shown := strings.ToUpper(m[1] + m[2] + m[3])
-	return cmp.Or(map[string]string{"EUR": "€", "GBP": "£", "USD": "$"}[shown], shown)
+// shownCurrency is the currency that a number format displays. The zero value means none.
+type shownCurrency struct {
+	symbol string // for notes
+	code   string // for Row.Currencies
 }
 
-// compareCurrency records the first cell whose format shows another currency than an earlier cell of its column.
-func (s *sheetReader) compareCurrency(cell xml.StartElement, column int) {
+func findShownCurrency(format string) shownCurrency {
+	symbol := numfmt.FindSymbol(format)
+	return shownCurrency{cmp.Or(map[string]string{"EUR": "€", "GBP": "£", "USD": "$"}[symbol], symbol), numfmt.Identify(symbol)}
+}
+
+// setCurrency adds an entry to r.Currencies, unless code is empty.
+func (r *Row) setCurrency(column int, code string) {
+	if code == "" {
+		return
+	}
+	if r.Currencies == nil {
+		r.Currencies = map[int]string{}
+	}
+	r.Currencies[column] = code
+}
+
+// noteCurrency adds the currency of a cell's format to the row. It also records the first cell whose format shows another currency
+// than an earlier cell of its column.
+func (s *sheetReader) noteCurrency(cell xml.StartElement, row *Row, column int) {
 	style, _ := strconv.Atoi(attributeOf(cell, "s"))
-	shown, t := s.book.currencies[style], s.book.table
+	row.setCurrency(column, s.book.currencies[style].code)
+	shown, t := s.book.currencies[style].symbol, s.book.table
 	if shown == "" || t.otherCurrency != "" {
 		return
 	}

@@ -43,6 +43,7 @@ type filledColumn struct {
 	ranges []rowRange // the ranges that have not ended yet, in order
 
 	// The first cell of ranges[0], once its row has been read.
+	currency string
 	text     string
 	cellType CellType
 }
@@ -96,10 +97,11 @@ func (m mergedCells) fillRow(row *Row) {
 			c.ranges, c.text = c.ranges[1:], ""
 		}
 		if len(c.ranges) > 0 && int64(c.ranges[0].first) == row.Line {
-			c.text, c.cellType = row.Fields[i], row.Types.At(i)
+			c.text, c.cellType, c.currency = row.Fields[i], row.Types.At(i), row.Currencies[i]
 		} else if c.text != "" && row.Fields[i] == "" {
 			row.Types = append(row.Types, make(CellTypes, len(row.Fields)-len(row.Types))...)
 			row.Fields[i], row.Types[i], row.Filled = c.text, c.cellType, append(row.Filled, i)
+			row.setCurrency(i, c.currency)
 		}
 	}
 }

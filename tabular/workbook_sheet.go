@@ -120,9 +120,7 @@ func (s *sheetReader) noteNumberFormat(cell xml.StartElement, row *Row, column i
 	if style == styleMoney && len(row.ShownAsMoney) < len(row.Fields) { // A damaged row can repeat a cell.
 		row.ShownAsMoney = append(row.ShownAsMoney, column)
 	}
-	if style == styleMoney {
-		s.compareCurrency(cell, column)
-	}
+	s.noteCurrency(cell, row, column)
 	if s.width > 0 && style.addsZeros(text) {
 		s.book.table.countPaddedCell(attributeOf(cell, "r"), text)
 	}

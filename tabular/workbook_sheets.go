@@ -245,6 +245,11 @@ func (s *sheetSequence) arrangeFields(r Row) Row {
 	for i, column := range r.ShownAsMoney {
 		r.ShownAsMoney[i] = s.targets[column]
 	}
+	currencies := r.Currencies
+	r.Currencies = nil
+	for column, code := range currencies {
+		r.setCurrency(s.targets[column], code)
+	}
 	for i, column := range r.Filled {
 		r.Filled[i] = s.targets[column]
 	}

@@ -195,6 +195,7 @@ func (p *eventParser) resolveFormat(scannedAll bool) error {
 func (p *eventParser) normalize(row tabular.Row) {
 	p.at.normalize(row.Fields)
 	p.changedAt.normalize(row.Fields)
+	p.money.spellCurrencies(row)
 	p.money.normalize(row.Fields)
 	p.properties.normalize(row)
 	for _, c := range p.values {
@@ -276,7 +277,7 @@ func (p *eventParser) parse(row tabular.Row) ([]client.ImportedEvent, error) {
 		return nil, err
 	}
 	if happened {
-		if err := p.readChangeTime(row, &purchase); err != nil {
+		if err := cmp.Or(p.money.checkCurrencies(row), p.readChangeTime(row, &purchase)); err != nil {
 			return nil, err
 		}
 		events = append(events, purchase)

@@ -7,6 +7,7 @@
 package convert
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -189,7 +190,7 @@ func (c *cursor) read(l Line) error {
 		c.restoreNumber(l, i)
 		c.cellParser.fieldTypes = append(c.cellParser.fieldTypes, c.typeOfSlot(l, slot))
 	}
-	return reason
+	return cmp.Or(reason, c.checkCurrencies(l))
 }
 
 // rewordForFeed replaces the flags of xpd import in a parser's message with the corresponding fields of a feed

@@ -30,6 +30,8 @@ type Line struct {
 	Omitted []bool            // marks the optional columns that a JSON or XML row lacks; may be shorter than Cells
 
 	ChangedAt time.Time // when a query's row last changed, if its cursor says so
+
+	currencies map[int]string // see tabular.Row.Currencies
 }
 
 // Shape describes the file and header that a group of lines share.
@@ -167,7 +169,7 @@ func (c *Converter) readPage(shape *Shape, page *io.SectionReader, lineOffset *i
 			continue
 		}
 		*lineOffset, linesLeft = first+row.Last, linesLeft-1
-		l := Line{Shape: shape, No: first + row.Line, Raw: row.Raw, Bad: row.Bad, Types: row.Types, Numeric: row.Numeric}
+		l := Line{Shape: shape, No: first + row.Line, Raw: row.Raw, Bad: row.Bad, Types: row.Types, Numeric: row.Numeric, currencies: row.Currencies}
 		l.Omitted = clearRequiredMarks(row.Omitted, sparseIndexes)
 		if l.Bad == "" && len(row.Fields) != len(t.Header) {
 			l.Bad = fmt.Sprintf("the line has %d fields, but the header has %d", len(row.Fields), len(t.Header))

@@ -106,5 +106,6 @@ func (c *cursor) prepareReject(l Line) Line {
 		}
 	}
 	c.spellProperties(l, stored.Cells)
+	c.spellCurrencies(l, stored.Cells)
 	return stored
 }
