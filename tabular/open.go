@@ -258,7 +258,7 @@ func (t *Table) openDelimited(text *bufio.Reader, head string, o Options) error 
 		return errors.New("has a comment or a Markdown fence before its JSON: remove everything before the first bracket")
 	}
 	rows := newRecordReader(text, separator)
-	t.rows, t.quoted.separator = rows, string(separator)
+	t.rows, t.Separator, t.quoted.separator = rows, separator, string(separator)
 	for range skip {
 		if _, err := rows.next(); err != nil {
 			return err

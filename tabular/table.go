@@ -92,6 +92,8 @@ type Table struct {
 	Date1904 bool // serial dates count from 1904
 	Typed    bool // the file has a schema with column types; Row.Types has the types of cells in every format
 
+	Separator rune // the field separator of delimited text, or 0 for other formats
+
 	rows      rowReader
 	ahead     []Row // rows that Peek has read ahead
 	aheadErr  error // the error that follows the rows in ahead

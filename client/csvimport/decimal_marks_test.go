@@ -37,7 +37,7 @@ func TestImportEvents_readsAValueColumnWithOneDecimalMark(t *testing.T) {
 		"1,5 1.200":     "z: visit 1200,",
 		"3 7 1,5 1.200": "z: visit 1200,",
 		"3 2.5 1.200":   "z: visit 1.2,",
-		"3 1.200":       "z: visit 1.2,",
+		"3 1.200":       "--decimal-mark point or comma",
 		"1,5 2.5 1.200": "1.200 is ambiguous",
 	} {
 		cells := strings.Fields(values)
@@ -59,5 +59,29 @@ func TestImportEvents_keepsTheValueOfARejectedRow(t *testing.T) {
 	o.File, o.Rejects, e.ExactIDs = o.Rejects, o.Rejects+".2", true
 	if got := previewImport(t, o, e); !strings.Contains(got, "visit 1200,") {
 		t.Errorf("the rejected value 1200 gives\n%s", got)
+	}
+}
+
+func TestImportEvents_takesTheDecimalMarkOfAValueFromTheFile(t *testing.T) {
+	t.Parallel()
+	e := visitEvents()
+	e.ItemsTotalColumn, e.Currency, e.WholeAmounts = "total", "EUR", "major"
+	for file, want := range map[string]string{
+		"user;visit;total\na;1.200;":               "--decimal-mark point or comma",
+		"user;visit;total\na;;1.200":               "--decimal-mark point or comma",
+		"user;visit;total\na;1.200;19,90":          "visit 1200,",
+		"user\tvisit\ttotal\na\t1.200\t19,90":      "visit 1200,",
+		"user;visit;total\na;1.200;19.90":          "visit 1.2,",
+		"user,visit,total\na,1.200,":               "visit 1.2,",
+		"user;visit;total\na;0;19,90\nb;1.000;":    "a: visit 0,",
+		"user;visit;total\na;1.200;\nb;1.234.567;": "visit 1200,",
+	} {
+		if got := previewImport(t, writeInput(t, file), e); !strings.Contains(got, want) {
+			t.Errorf("%q gives\n%s\nwant %s", file, got, want)
+		}
+	}
+	late := csvimport.Options{File: "-", Stdin: strings.NewReader("user;visit\n" + strings.Repeat("a;3\n", 2000) + "z;1.200\n"), Rejects: "unused"}
+	if got := previewImport(t, late, visitEvents()); !strings.Contains(got, "1.200 is ambiguous") {
+		t.Errorf("a late value on standard input gives\n%s", got[len(got)-300:])
 	}
 }

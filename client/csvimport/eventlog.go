@@ -90,12 +90,6 @@ func (l *eventLog) inspect(fields []string) bool {
 	return l == nil || l.value == nil || l.value.inspect(fields)
 }
 
-func (l *eventLog) resolveFormat() {
-	if l != nil && l.value != nil {
-		l.value.resolveFormat()
-	}
-}
-
 // listRemarks returns notes on event types that had to be normalized, and on refunds with different signs.
 func (l *eventLog) listRemarks() (notes []string) {
 	if l == nil {

@@ -133,6 +133,8 @@ type eventParser struct {
 	orders       repeatedOrders
 	example      string // a description of the first purchase
 	explainsUnit bool   // example says that whole amounts are minor units
+
+	hasSemicolons bool // semicolons separate the fields, as is usual with decimal commas
 }
 
 func pluralize(n int64, noun string) string {
@@ -144,7 +146,7 @@ func pluralize(n int64, noun string) string {
 
 // bind finds the mapped columns in the header of t, and returns a parser for the lines of t.
 func (e Events) bind(t *tabular.Table) (parser[client.ImportedEvent], error) {
-	p := &eventParser{e: e}
+	p := &eventParser{e: e, hasSemicolons: t.Separator == ';'}
 	var errs [8]error
 	p.properties, errs[5] = newPropertyColumns(t, e.mappedColumns(), e.PropertyColumns, e.mark())
 	p.unitColumn, errs[0] = newUnitColumn(t, e.UnitType, e.UnitColumn, e.Reading)
@@ -181,14 +183,10 @@ func (p *eventParser) inspect(fields []string) bool {
 
 // resolveFormat ends the format detection. scannedAll is true if every line was inspected.
 func (p *eventParser) resolveFormat(scannedAll bool) error {
-	for _, c := range p.values {
-		c.resolveFormat()
-	}
-	p.log.resolveFormat()
 	if p.changedAt.order == "" && !p.at.conflicts { // A file writes all of its dates in the same order.
 		p.changedAt.order = p.at.order
 	}
-	return errors.Join(cmp.Or(p.at.resolveFormat(), p.changedAt.resolveFormat()), p.money.resolveFormat(scannedAll))
+	return errors.Join(cmp.Or(p.at.resolveFormat(), p.changedAt.resolveFormat()), p.money.resolveFormat(scannedAll), p.resolveValues())
 }
 
 // normalize rewrites a line's time, amounts, properties and values so that they are unambiguous in the rejects file.
@@ -198,11 +196,8 @@ func (p *eventParser) normalize(row tabular.Row) {
 	p.money.spellCurrencies(row)
 	p.money.normalize(row.Fields)
 	p.properties.normalize(row)
-	for _, c := range p.values {
+	for _, c := range p.listValueColumns() {
 		c.normalize(row.Fields)
-	}
-	if p.log != nil && p.log.value != nil {
-		p.log.value.normalize(row.Fields)
 	}
 }
 

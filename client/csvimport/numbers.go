@@ -3,6 +3,7 @@ package csvimport
 import (
 	"cmp"
 	"errors"
+	"slices"
 	"strings"
 
 	"github.com/xpd-platform/xpd/internal/words"
@@ -20,14 +21,35 @@ type numberParser interface {
 
 func (p *eventParser) numericColumns() []int {
 	indexes := []int{p.money.items, p.money.discounts}
-	for _, c := range p.values {
+	for _, c := range p.listValueColumns() {
 		indexes = append(indexes, c.index)
-	}
-	if p.log != nil && p.log.value != nil {
-		indexes = append(indexes, p.log.value.index)
 	}
 	return indexes
 }
+
+// listValueColumns returns all columns that hold the values of events.
+func (p *eventParser) listValueColumns() []*valueColumn {
+	if p.log != nil && p.log.value != nil {
+		return append(slices.Clip(p.values), p.log.value)
+	}
+	return p.values
+}
+
+// resolveValues ends the scan of the value columns, with the decimal marks that all columns of numbers have shown.
+func (p *eventParser) resolveValues() error {
+	file := markEvidence{points: p.money.points, commas: p.money.commas}
+	for _, c := range p.listValueColumns() {
+		file.points, file.commas = file.points || c.points, file.commas || c.commas
+	}
+	var errs []error
+	for _, c := range p.listValueColumns() {
+		errs = append(errs, c.resolveFormat(file, p.hasSemicolons))
+	}
+	return cmp.Or(errs...)
+}
+
+// markEvidence says whether a decimal point and a decimal comma were seen.
+type markEvidence struct{ points, commas bool }
 
 func (p *eventParser) inspectDisplay(row tabular.Row) { p.money.inspectDisplay(row) }
 

@@ -12,10 +12,12 @@ type Header struct {
 	Names    []string // the column names
 	Workbook bool     // the source is a spreadsheet, so times may be serial numbers
 	Date1904 bool     // serial dates count from 1904
+
+	Separator rune // the field separator of delimited text, or 0; a semicolon suggests decimal commas
 }
 
 func (h Header) table() *tabular.Table {
-	return &tabular.Table{Header: h.Names, Workbook: h.Workbook, Date1904: h.Date1904}
+	return &tabular.Table{Header: h.Names, Workbook: h.Workbook, Date1904: h.Date1904, Separator: h.Separator}
 }
 
 // Parser parses lines that the caller supplies, in the same way as an import. It needs two passes. First call Look

@@ -37,11 +37,15 @@ func ParseEventColumn(s string) (EventColumn, error) {
 type valueColumn struct {
 	EventColumn
 
+	markEvidence
+
 	index int
 	mark  cells.Mark
 
+	ambiguous   string // the first number such as 1.200, whose point may separate thousands
+	doubtsPoint bool   // the file may have decimal commas, so such a number has no default reading
+
 	sawZero, sawOne, sawOther bool // whether 0, 1 and any other number were seen
-	points, commas            bool // whether a decimal point and a decimal comma were seen
 	zeroIsFalse               bool // 0 yields no event
 	hasZeroEvent              bool // 0 has yielded an event
 }
@@ -55,6 +59,9 @@ func (c *valueColumn) inspect(fields []string) bool {
 	d, err := cells.ParseDecimal(cell, cells.MarkUnknown)
 	if err != nil {
 		c.sawOther = c.sawOther || isAmbiguous(err) && cell != "1.000"
+		if isAmbiguous(err) && strings.Contains(cell, ".") {
+			c.ambiguous = firstNonEmpty(c.ambiguous, cell)
+		}
 		return false
 	}
 	c.points = c.points || d.Mark == cells.Point && strings.Contains(cell, ".")
@@ -71,12 +78,23 @@ func (c *valueColumn) inspect(fields []string) bool {
 	return c.sawOther && (c.mark != cells.MarkUnknown || c.points && !c.commas)
 }
 
-// resolveFormat ends the scan. It chooses the decimal mark, and decides whether 0 yields an event.
-func (c *valueColumn) resolveFormat() {
-	if c.mark == cells.MarkUnknown && c.commas && !c.points {
+// resolveFormat ends the scan. It chooses the decimal mark, and decides whether 0 yields an event. A column that shows no decimal
+// mark follows the rest of the file. resolveFormat returns an error if that leaves a number such as 1.200 ambiguous.
+func (c *valueColumn) resolveFormat(file markEvidence, hasSemicolons bool) error {
+	shown := c.markEvidence
+	if shown == (markEvidence{}) && !c.Bool {
+		shown = file
+		c.doubtsPoint = file.commas || hasSemicolons && !file.points
+	}
+	if c.mark == cells.MarkUnknown && shown.commas && !shown.points {
 		c.mark = cells.Comma
 	}
+	c.sawOther = c.sawOther || c.mark == cells.Comma && c.ambiguous != "" // 1.000 is not 1.
 	c.zeroIsFalse = c.Bool || c.sawZero && !c.sawOther && !c.Number
+	if _, err := c.parseNumber(c.ambiguous); c.doubtsPoint && isAmbiguous(err) {
+		return fmt.Errorf("%s: %w", c.Column, err)
+	}
+	return nil
 }
 
 // remark explains how the zeros of a column without an explicit type were read. It returns "" for other columns.
@@ -122,9 +140,9 @@ func (c *valueColumn) read(fields []string) (value *float64, happened bool, err 
 	return &v, true, nil
 }
 
-// parseNumber parses a cell with a decimal point, unless the column uses decimal commas.
+// parseNumber parses a cell with a decimal point, unless the column may use decimal commas.
 func (c *valueColumn) parseNumber(cell string) (float64, error) {
-	if c.mark == cells.Point || c.mark == cells.MarkUnknown && !c.commas {
+	if c.mark == cells.Point || c.mark == cells.MarkUnknown && !c.commas && !c.doubtsPoint {
 		if v, err := strconv.ParseFloat(cell, 64); err == nil {
 			return v, nil
 		}

@@ -48,6 +48,7 @@ type Shape struct {
 	typed    bool     // the file has a schema with column types, so numbers use a decimal point
 	sparse   []string // required columns that the file has, though perhaps not in this page's first rows
 
+	separator   rune // see tabular.Table.Separator
 	lacksHeader bool // the header looks like a row of data
 }
 
@@ -150,7 +151,7 @@ func (c *Converter) readPage(shape *Shape, page *io.SectionReader, lineOffset *i
 	defer t.Close()
 	names, values := parsePartitions(shape.File, t)
 	shape.Names, shape.workbook, shape.date1904, shape.typed = slices.Concat(t.Header, names), t.Workbook, t.Date1904, t.Typed
-	shape.lacksHeader = t.LacksHeader()
+	shape.separator, shape.lacksHeader = t.Separator, t.LacksHeader()
 	if err := (&cursor{Converter: c}).bind(shape); err != nil { // Check the columns even if the file has no lines.
 		return nil, err
 	}

@@ -74,7 +74,7 @@ func (i *importDetector[R]) remarks() []string            { return i.parser.Rema
 
 // header returns the header for a parser of xpd import, with the given column names and the file's workbook settings.
 func (s *Shape) header(names []string) csvimport.Header {
-	return csvimport.Header{Names: names, Workbook: s.workbook, Date1904: s.date1904}
+	return csvimport.Header{Names: names, Workbook: s.workbook, Date1904: s.date1904, Separator: s.separator}
 }
 
 // eventTarget is the target of a feed with to.events.
