@@ -12,6 +12,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/client/csvimport/internal/repeatedhour"
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/internal/ordertable"
 	"github.com/xpd-platform/xpd/internal/rowid"
@@ -134,6 +135,7 @@ type eventParser struct {
 	example      string // a description of the first purchase
 	explainsUnit bool   // example says that whole amounts are minor units
 
+	localVersions repeatedhour.Versions
 	hasSemicolons bool // semicolons separate the fields, as is usual with decimal commas
 }
 
@@ -155,6 +157,9 @@ func (e Events) bind(t *tabular.Table) (parser[client.ImportedEvent], error) {
 	p.item.index, errs[6] = findOptional(t, e.ItemColumn)
 	p.at, errs[2] = newTimeColumn(t, e.OccurredAtColumn, e.Reading)
 	p.changedAt, errs[7] = newTimeColumn(t, e.ChangedAtColumn, e.Reading)
+	if errs[2] == nil && errs[7] == nil && p.at.index >= 0 {
+		p.changedAt.clock.Zone = p.at.clock.Zone // The pointer tells a local time of either column from a time with an offset.
+	}
 	p.money, errs[3] = newMoneyColumns(t, e)
 	p.log, errs[4] = newEventLog(t, e)
 	allErrs := errs[:]
@@ -172,6 +177,7 @@ func (e Events) bind(t *tabular.Table) (parser[client.ImportedEvent], error) {
 
 // inspect examines one line to detect the columns' formats, and reports whether further lines can be skipped.
 func (p *eventParser) inspect(fields []string) bool {
+	p.inspectVersion(fields)
 	enough := p.at.inspect(fields)
 	enough = p.changedAt.inspect(fields) && enough
 	for _, c := range p.values {

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/xpd-platform/xpd/client/csvimport/internal/repeatedhour"
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/tabular"
 	"github.com/xpd-platform/xpd/tabular/cells"
@@ -204,7 +205,33 @@ func (c *timeColumn) listRemarks(consequence string) []string {
 	return []string{"column " + c.name + " has no time of day, so " + consequence + ": export the full time if you can"}
 }
 
-// normalize rewrites a line's time as RFC 3339, so that its meaning does not depend on the file.
+// listRepeatedTimes returns the readings of a line's local time that occur twice in the time zone. During the scan, the date
+// order can still be unknown, so a cell can have several readings.
+func (c *timeColumn) listRepeatedTimes(fields []string) (times []time.Time) {
+	if c.index < 0 {
+		return nil
+	}
+	clock := c.clock
+	for _, clock.Order = range []cells.Order{c.clock.Order, cells.DayFirst, cells.MonthFirst} {
+		t, err := clock.Parse(tabular.Trim(fields[c.index]))
+		if err == nil && c.isRepeated(t) {
+			times = append(times, t)
+		}
+		if clock.Order == c.clock.Order && !isAmbiguous(err) {
+			break
+		}
+	}
+	return times
+}
+
+// isRepeated reports whether t was read from a local time that occurs twice.
+func (c *timeColumn) isRepeated(t time.Time) bool {
+	_, found := repeatedhour.Find(t)
+	return found && t.Location() == c.clock.Zone
+}
+
+// normalize rewrites a line's time as RFC 3339, so that its meaning does not depend on the file. A local time that occurs twice
+// gets no offset, because the offset would be a guess.
 func (c *timeColumn) normalize(fields []string) {
 	if c.index < 0 {
 		return
@@ -212,7 +239,9 @@ func (c *timeColumn) normalize(fields []string) {
 	if _, err := time.Parse(time.RFC3339Nano, fields[c.index]); err == nil {
 		return
 	}
-	if t, err := c.clock.Parse(tabular.Trim(fields[c.index])); err == nil {
+	if t, err := c.clock.Parse(tabular.Trim(fields[c.index])); err == nil && c.isRepeated(t) {
+		fields[c.index] = t.Format("2006-01-02 15:04:05.999999999")
+	} else if err == nil {
 		fields[c.index] = t.Format(time.RFC3339Nano)
 	}
 }

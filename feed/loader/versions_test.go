@@ -110,3 +110,15 @@ func (b *fixture) readSales(c *client.Client, afterStop time.Duration) string {
 	results := r.Metrics[1].Results
 	return fmt.Sprint(results[0].Value.Value, results[1].Value.Value)
 }
+
+func TestChangedAt_doesNotGuessTheSequenceInARepeatedHour(t *testing.T) {
+	t.Parallel()
+	b := newFixture(t)
+	b.startRunner()
+	b.applyFeed("read: {time_zone: Europe/Berlin}\nmax_rejects: 100%\n" + strings.Replace(purchases, "order: o", "order: o, changed_at: changed", 1))
+	b.writeFile("a.csv", "o,u,at,sum,changed 1,ann,2025-10-20,100,2025-10-26T02:50 1,ann,2025-10-20,60,2025-10-26T02:10 2,ann,2025-10-20,5,2025-10-26T02:10")
+	b.runFeed()
+	b.expectOrder("1", "")
+	b.expectOrder("2", "ann=5")
+	b.expectQuery(`SELECT count(*) FROM feed_reject WHERE reason LIKE '%occurs twice in Europe/Berlin%'`, "2")
+}
