@@ -10,7 +10,9 @@ import (
 )
 
 func workbookEvents(currency string) csvimport.Events {
-	return csvimport.Events{UnitType: "user", UnitColumn: "user", ItemsTotalColumn: "total", Currency: currency, Reading: csvimport.Reading{WholeAmounts: "major"}}
+	return csvimport.Events{
+		UnitType: "user", UnitColumn: "user", ItemsTotalColumn: "total", Currency: currency, Reading: csvimport.Reading{WholeAmounts: "major"},
+	}
 }
 
 func TestImportEvents_comparesTheCurrencyOfANumberFormat(t *testing.T) {

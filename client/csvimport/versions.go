@@ -72,8 +72,9 @@ func (p *eventParser) readChangeTime(row tabular.Row, purchase *client.ImportedE
 		p.audit.Add("column "+p.changedAt.name, ignored.Reason{Because: "the purchase has no order ID"}, "")
 	}
 	if purchase.ChangedAt.Location() == p.changedAt.clock.Zone && p.localVersions.IsUnordered(purchase.OrderID, purchase.ChangedAt) {
-		return fmt.Errorf("%s: %s occurs twice in %s, and the order has another version in that hour, so the latest version is unknown: add the offset to both times, "+
-			"as in %s", p.changedAt.name, purchase.ChangedAt.Format(time.DateTime), purchase.ChangedAt.Location(), purchase.ChangedAt.Format(time.RFC3339))
+		return fmt.Errorf("%s: %s occurs twice in %s, and the order has another version in that hour, so the latest version is unknown: "+
+			"add the offset to both times, as in %s",
+			p.changedAt.name, purchase.ChangedAt.Format(time.DateTime), purchase.ChangedAt.Location(), purchase.ChangedAt.Format(time.RFC3339))
 	}
 	if !purchase.ChangedAt.IsZero() {
 		purchase.ClearedProperties = p.properties.listCleared(row, purchase.Properties)

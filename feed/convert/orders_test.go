@@ -83,7 +83,7 @@ func TestSumLines_matchesSumsInMemory(t *testing.T) {
 		lines, file := make([]orderLine, 1+r.IntN(150)), "order,user,event,at,cents,shop\n"
 		for i := range lines {
 			l := orderLine{
-				fmt.Sprint(r.IntN(1 + len(lines)/4)), fmt.Sprint("u", r.IntN(8)/7), []string{"paid", "paid", "paid", "refund", "test"}[r.IntN(5)],
+				fmt.Sprint(1 + r.IntN(1+len(lines)/4)), fmt.Sprint("u", r.IntN(8)/7), []string{"paid", "paid", "paid", "refund", "test"}[r.IntN(5)],
 				r.IntN(3), 1 + r.Int64N(9999), []any{"web", true, int64(4), 4.5}[r.IntN(4)],
 			}
 			cents := []string{"", fmt.Sprint(experiment.MaxAmount), fmt.Sprint(l.cents)}[min(r.IntN(40), 2)]

@@ -119,7 +119,7 @@ func TestOrders_fromTheAPIAndFromAFile(t *testing.T) {
 	load("free,cem,2026-01-02T10:01:00Z,0")
 	b.expectQuery(ofOrder("free"), "0,cem")
 
-	b.expectContains(load("unknown,cem,2026-01-02T11:01:00Z,0", "changed,ben,2026-01-02T11:01:00Z,0"), `order "unknown": the only total is 0`)
+	b.expectContains(load("unseen,cem,2026-01-02T11:01:00Z,0", "changed,ben,2026-01-02T11:01:00Z,0"), `order "unseen": the only total is 0`)
 
 	load("wrong,dan,2026-01-02T10:01:00Z,5")
 	testkit.NoError(t, b.node.Store.VoidEvent(t.Context(), b.record(newPurchase("wrong", "dan", "10:01:02", 500))))
@@ -186,7 +186,7 @@ func TestOrders_refundsPairWithTheClosestEvent(t *testing.T) {
 	t.Parallel()
 	b := newFixture(t)
 	var lines []string
-	for i := range 20 {
+	for i := 1; i <= 20; i++ {
 		b.record(newPurchase(fmt.Sprint(i), "ann", "10:01:02", -100))
 		lines = append(lines, fmt.Sprint(i, ",ann,2026-01-02T10:01:04Z,-1"), fmt.Sprint(i, ",ann,2026-01-02T15:01:02Z,-1"))
 	}

@@ -8,7 +8,8 @@ import (
 
 func TestOrders_withPlaceholderIDsCountSeparately(t *testing.T) {
 	t.Parallel()
-	placeholders := strings.Fields(`0 000 -1 - -- ? – N/A n/a #N/A NA n.a. NULL Null \N none NONE (none) nan unknown undefined 00000000-0000-0000-0000-000000000000`)
+	placeholders := strings.Fields(`0 000 -1 - -- ? – N/A n/a #N/A NA n.a. NULL Null \N none NONE (none) nan unknown undefined
+		00000000-0000-0000-0000-000000000000`)
 	var lines []string
 	for i, id := range append(placeholders, "10", "A-0", "none1") {
 		lines = append(lines, fmt.Sprintf("%s,u%d,2026-01-01T10:01:02Z,10", id, i), fmt.Sprintf("%s,u%d,2026-01-02T10:01:02Z,20", id, i))
