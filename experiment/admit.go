@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"unicode"
 	"unicode/utf8"
 )
 
@@ -39,11 +40,32 @@ func isPlaceholderID(id string) bool {
 // AdmitOrder returns the order ID to store with a purchase. For a placeholder ID it returns "" and the reason in
 // dropped, because unrelated orders that share an ID would overwrite each other's totals.
 func AdmitOrder(id string) (orderID string, dropped []*InvalidError) {
-	if id == "" || !isPlaceholderID(id) {
+	if id == "" || !isPlaceholderOrder(id) {
 		return id, nil
 	}
 	reason := fmt.Sprintf("%q is a placeholder for a missing ID, so the purchase counts as a separate order", id)
 	return "", []*InvalidError{{Field: "order_id", Reason: reason}}
+}
+
+// isPlaceholderOrder reports whether a program or an export has written id for a missing order ID. Case and punctuation do not matter, so
+// N/A, n.a. and (NA) are the same placeholder.
+func isPlaceholderOrder(id string) bool {
+	if id = strings.TrimSpace(id); id == "-1" || id == `\N` {
+		return true
+	} else if strings.ContainsAny(id, "123456789") {
+		return false
+	}
+	word := strings.Map(func(r rune) rune {
+		if unicode.IsLetter(r) || unicode.IsDigit(r) {
+			return unicode.ToLower(r)
+		}
+		return -1
+	}, id)
+	switch word {
+	case "na", "nan", "nil", "none", "null", "undefined", "unknown", "missing", "empty", "blank", "notset", "novalue", "false", "objectobject", "objectpromise":
+		return true
+	}
+	return strings.Trim(word, "0") == ""
 }
 
 // Doubt returns a warning if the ID of u looks like a placeholder that many users share, and "" otherwise. Such an ID

@@ -8,7 +8,6 @@ import (
 	"unicode"
 
 	"github.com/xpd-platform/xpd/client"
-	"github.com/xpd-platform/xpd/client/csvimport/internal/orderid"
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/internal/words"
 	"github.com/xpd-platform/xpd/tabular"
@@ -270,7 +269,7 @@ func (m *moneyColumns) read(fields []string, e client.ImportedEvent) (client.Imp
 
 // readOrderID returns the order ID in a cell, or "" for a placeholder.
 func readOrderID(cell string) (string, error) {
-	if orderid.IsPlaceholder(tabular.Trim(cell)) {
+	if order, _ := experiment.AdmitOrder(tabular.Trim(cell)); order == "" {
 		return "", nil
 	}
 	return cells.ID(cell)
