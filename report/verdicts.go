@@ -185,7 +185,7 @@ func (r *Reporter) recordVerdict(ctx context.Context, e experiment.Experiment) e
 	}
 	wait := results.Wait{Timeout: verdictWait, Recompute: true, OnlyNew: true}
 	result, origin, err := r.getReport(ctx, e.Key, Settings{Run: e.Run.No, Outlook: true}, wait)
-	if err == nil && d.recorded != nil { // The summary may still report a change from the replaced verdict.
+	if err == nil { // The summary may still describe the running experiment, or a change from the replaced verdict.
 		r.updateSummary(ctx, e, result, origin.Inputs)
 	}
 	return err

@@ -137,6 +137,17 @@ func TestVerdict_leavesTheSummaryWithTheConclusion(t *testing.T) {
 	}
 }
 
+func TestVerdict_replacesTheSummaryOfTheRunningExperiment(t *testing.T) {
+	t.Parallel()
+	s := newStory(t, nil)
+	testkit.Must(s.Gist(t.Context(), "button"))(t)
+	s.stopWithWinner()
+	s.runVerdictTask()
+	if got := testkit.Must(s.Gists(t.Context()))(t).Gists[0]; !strings.Contains(got.Answer, "b is the winner") {
+		t.Errorf("the stored summary is %+v", got)
+	}
+}
+
 func TestVerdict_isNeverAStoredResult(t *testing.T) {
 	t.Parallel()
 	s := newStory(t, nil)
