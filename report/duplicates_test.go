@@ -11,6 +11,7 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/internal/lostwrites"
 	"github.com/xpd-platform/xpd/internal/testkit"
+	"github.com/xpd-platform/xpd/report"
 	"github.com/xpd-platform/xpd/report/content"
 )
 
@@ -145,4 +146,28 @@ func TestReport_warnsOfEventsFromBothSQLAndHTTP(t *testing.T) {
 	if got, want := send(false), []content.SuspectedDuplicates{{Event: "purchase", Events: 1, Refunded: 1, Units: 2}}; !slices.Equal(got, want) {
 		t.Errorf("the suspected duplicates are %+v, want %+v", got, want)
 	}
+}
+
+func TestHoldout_checksItsEvents(t *testing.T) {
+	t.Parallel()
+	runOnBothEngines(t, nil, func(s *story) {
+		testkit.Must(s.PutDomain(s.t.Context(), experiment.Domain{Key: experiment.EveryoneDomain, Holdout: 5000}, 0))(s.t)
+		s.advanceClock(time.Hour)
+		read := func() report.Report {
+			s.advanceClock(time.Hour)
+			return testkit.Must(s.Holdout(s.t.Context(), content.HoldoutQuery{Domain: experiment.EveryoneDomain, Afresh: true}))(s.t)
+		}
+		boughtAt := s.now()
+		s.recordPurchases(boughtAt, units("user", 30)...)
+		if r := read(); r.Warnings != nil {
+			s.t.Errorf("tidy events have the warnings %q", r.Warnings)
+		}
+		order, refund := purchase("user1", s.now(), 100, "EUR"), purchase("guest", s.now(), -10, "EUR")
+		order.Order, refund.Order = "A-1", "A-1"
+		s.importEvents(s.t, order, refund, purchase("USER2", s.now(), 100, "EUR"), purchase("user3", boughtAt, 100, "EUR"))
+		s.storeRows(purchase("user0", boughtAt.Add(20*time.Second), 100, "EUR"))
+		if r := read(); len(r.SuspectedDuplicates) != 1 || r.StrayRefunds != 1 || r.LookalikeIDs == nil || len(r.OrderProblems) != 1 || len(r.Warnings) != 4 {
+			s.t.Errorf("the warnings are %q", r.Warnings)
+		}
+	})
 }

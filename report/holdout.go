@@ -264,8 +264,25 @@ func (r *Reporter) holdoutMetrics(ctx context.Context, q *content.HoldoutQuery) 
 	return metrics, err
 }
 
-// regroupedOneIn sets the limit for the units that have changed groups: one in so many units of the smaller group.
-const regroupedOneIn = 20
+// listRegroupings returns an edit if enough units have changed groups to matter: one in 20 of the smaller group's units, or of its
+// converted units. Buyers who sign in at the checkout are few among all units, but decide the result.
+func listRegroupings(ctx context.Context, e experiment.Experiment, s eventsql.Scope, r Report) ([]Edit, error) {
+	const oneIn, minConverted = 20, 5
+	first := max(0, slices.IndexFunc(e.Metrics, experiment.Metric.IsGoal))
+	units, converted, err := s.Regrouped(ctx, e.Metrics[first].Event)
+	matters := units*oneIn > min(r.Treatments[0].Exposed, r.Treatments[1].Exposed)
+	if results := r.Metrics[first].Results; len(results) > 0 && converted >= minConverted {
+		matters = matters || converted*oneIn > min(results[0].Converted, results[1].Converted)
+	}
+	if !matters {
+		return nil, err
+	}
+	return []Edit{{
+		Version: r.Version, At: r.StartedAt, Field: domainField,
+		What: words.CountNoun(units, "unit") + " changed groups when they signed in",
+		Why:  "these units make the difference between the groups look smaller; use a unit type whose ID does not change at sign-in, such as a device",
+	}}, err
+}
 
 // fillHoldout fills out with the evaluated comparison of the holdout and the other units, which e models as two treatments.
 // It returns an *experiment.InvalidError if events of the time range must be restored first.
@@ -295,16 +312,15 @@ func fillHoldout(ctx context.Context, e experiment.Experiment, s eventsql.Scope,
 	if err := s.Tx.QueryRow(ctx, `SELECT count(*) FROM erasure WHERE erased_at >= $1`, out.StartedAt).Scan(&out.LeftOut.Erased); err != nil {
 		return err
 	}
-	regrouped, err := s.Regrouped(ctx)
+	regroupings, err := listRegroupings(ctx, e, s, *out)
 	if err != nil {
 		return err
 	}
-	if smallerGroup := min(out.Treatments[0].Exposed, out.Treatments[1].Exposed); regrouped*regroupedOneIn > smallerGroup {
-		out.Edits = append(out.Edits, Edit{
-			Version: out.Version, At: out.StartedAt, Field: domainField,
-			What: words.CountNoun(regrouped, "unit") + " changed groups when they signed in",
-			Why:  "these units make the difference between the groups look smaller; use a unit type whose ID does not change at sign-in, such as a device",
-		})
+	uncounted, err := s.FindUncounted(ctx, e, out.StartedAt)
+	if err != nil {
+		return err
 	}
+	out.Edits = append(out.Edits, regroupings...)
+	uncounted.CopyTo(out)
 	return design.Evaluate(out, nil)
 }

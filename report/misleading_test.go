@@ -114,12 +114,16 @@ func TestReport_warnsOfRefundsThatNameAnotherBuyer(t *testing.T) {
 		s.importEvents(s.t, order("guest", 0, -10), order("guest", 0, -20))
 		s.storeRows(order(users[3], 1, -10))
 		expect(2)
-		expectText(s.t, s.readCurrentReport(), "The refunds of 2 orders are not subtracted")
+		expectText(s.t, s.readCurrentReport(), "The refunds or cancellations of 2 orders are not subtracted")
 		s.mergeIdentities(s.t, "guest", users[0])
 		expect(1)
 		s.storeRows(order(users[3], 7, 100)) // The table names the account, and the application's events name a guest.
 		s.importEvents(s.t, order("another guest", 7, 100), order("another guest", 7, -10))
 		expect(2)
+		s.importEvents(s.t, order(users[0], 8, 100), order(users[1], 10, 100), order(users[2], 11, 100), order("guest", 11, 100))
+		s.advanceClock(time.Hour)
+		s.importEvents(s.t, order("account", 8, 0), order("account", 10, 0), order(users[1], 10, 0), order("guest", 11, 0)) // Only order 8 lacks its cancellation.
+		expect(3)
 	})
 }
 
@@ -301,4 +305,27 @@ func TestReport_warnsOfAFirstGoalThatWasChosenLater(t *testing.T) {
 	renamed.Key, filtered.Filter = "revenue", "items_total > 50"
 	expect(false, renamed)
 	expect(true, filtered)
+}
+
+// Only purchases have the property. Few values are late, because most units have an earlier order, but the late values belong to the new buyers.
+func TestBreakdown_warnsIfManyBuyersHaveALateValue(t *testing.T) {
+	t.Parallel()
+	runOnBothEngines(t, nil, func(s *story) {
+		var events []experiment.Event
+		buy := func(at time.Time, ids []string) {
+			for _, id := range ids {
+				e := purchase(id, at, 100, "EUR")
+				e.Properties = map[string]experiment.Value{"payment": experiment.StringValue("card")}
+				events = append(events, e)
+			}
+		}
+		for _, treatment := range []string{"a", "b"} {
+			ids := s.exposeNewUnits(treatment, 500)
+			buy(s.now().Add(-30*day), ids[:300])
+			buy(s.now(), ids[290:310])
+		}
+		s.importEvents(s.t, events...)
+		s.advanceClock(time.Hour)
+		expectText(s.t, testkit.Must(s.ReportWith(s.t.Context(), "button", content.Settings{By: "payment"}))(s.t), "for 50 % of the units that have converted")
+	})
 }

@@ -160,3 +160,25 @@ func TestImportAssignments_ofTesters(t *testing.T) {
 		t.Errorf("the report has %d units, want only the customer", got)
 	}
 }
+
+// Only the buyers sign in. They are few among the visitors, but their new groups decide the result.
+func TestSignIns_ofBuyersThatChangeTheHoldoutGroup(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	f.runStore(t)
+	testkit.Must(f.PutDomain(t.Context(), experiment.Domain{Key: experiment.EveryoneDomain, Holdout: 5000}, 0))(t)
+	var events []experiment.Event
+	for i, id := range units("visitor", 3000) {
+		if events = append(events, newRoundsEvent(id, time.Now(), 1)); i < 50 {
+			events = append(events, purchase(id, time.Now(), 100, "EUR"))
+			f.mergeIdentities(t, id, fmt.Sprint("account", i))
+		}
+	}
+	f.importEvents(t, events...)
+	for _, f := range []fixture{f, f.withEngine(t)} {
+		r := testkit.Must(f.Holdout(t.Context(), content.HoldoutQuery{Domain: experiment.EveryoneDomain, Afresh: true}))(t)
+		if len(r.Edits) != 1 || !strings.Contains(r.Edits[0].What, "changed groups when they signed in") {
+			t.Errorf("%s lists the edits %+v", r.Engine, r.Edits)
+		}
+	}
+}

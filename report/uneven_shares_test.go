@@ -29,6 +29,20 @@ func TestReport_warnsIfATreatmentCausesSignIns(t *testing.T) {
 	})
 }
 
+// Only b asks its buyers to sign in, and so reveals their other orders.
+func TestReport_warnsIfOneTreatmentMergesItsBuyers(t *testing.T) {
+	t.Parallel()
+	s := newStory(t, nil)
+	s.runStore(t)
+	a, b := s.exposeNewUnits("a", 300), s.exposeNewUnits("b", 300)
+	s.recordPurchases(s.now(), slices.Concat(a[:30], b[:30])...)
+	for _, id := range b[:30] {
+		s.mergeIdentities(t, id, "account-"+id)
+	}
+	s.advanceClock(time.Hour)
+	s.expectReport("30/300 30/300", "The share of the units that sign in depends on the treatment")
+}
+
 // The second period has other weights, and more buyers in another currency in both treatments.
 func TestReport_comparesCurrenciesWithinPeriods(t *testing.T) {
 	t.Parallel()

@@ -17,6 +17,9 @@ type Breakdown struct {
 	Known         int64  `json:"known"`          // Units that have a value.
 	AfterExposure int64  `json:"after_exposure"` // Units whose first value arrived after the exposure, or with an outcome.
 
+	Converted     int64 `json:"converted,omitempty"`      // Units that have an event of the first goal.
+	LateConverted int64 `json:"late_converted,omitempty"` // Units that count both in after_exposure and in converted.
+
 	IsUneven bool `json:"uneven,omitempty"` // The treatments' units are distributed differently over the segments.
 
 	// The removed events that may have had a value for the units without a value before their exposure.
@@ -32,14 +35,16 @@ func (b *Breakdown) Warning() string {
 		words.Percent(1-float64(b.Known-b.AfterExposure)/float64(b.Units)), b.Property, b.Missing.Describe(), b.describeBias()))
 }
 
-// describeBias explains why the segments may be biased, or returns "". It warns if at least 10 % of the values
-// arrived after the exposure or with an outcome. A property that at least 99 % of the units have, such as the device, gets a warning
+// describeBias explains why the segments may be biased, or returns "". It warns if at least 10 % of the values, or the values
+// of 10 % of the converted units, arrived after the exposure or with an outcome. A property that at least 99 % of the units have, such as the device, gets a warning
 // only if the treatment seems to affect its values, and so does a property that seems to be known before the exposure.
 func (b *Breakdown) describeBias() string {
 	if b == nil {
 		return ""
 	}
-	if isEarly := b.AfterExposure == 0 || 10*b.AfterExposure < b.Known; isEarly && !b.IsUneven {
+	const minConverted = 5
+	areFewLate := b.AfterExposure == 0 || 10*b.AfterExposure < b.Known
+	if isEarly := areFewLate && (b.LateConverted < minConverted || 10*b.LateConverted < b.Converted); isEarly && !b.IsUneven {
 		return ""
 	} else if key, isExperiment := strings.CutPrefix(b.Property, ExperimentPrefix); isExperiment && !strings.Contains(key, ",") {
 		return b.describeLateEnrollment(key)
@@ -53,9 +58,13 @@ func (b *Breakdown) describeBias() string {
 		return fmt.Sprintf("The property %s arrived with the outcome or after the exposure, and its values differ between the treatments. "+
 			"The comparisons within segments are therefore biased. Send the property with an event before the exposure.", b.Property)
 	}
-	return fmt.Sprintf("The property %s arrived with the outcome or after the exposure for %s of the units that have it, and %s of all units have no value. "+
+	late := words.Percent(float64(b.AfterExposure)/float64(b.Known)) + " of the units that have it"
+	if areFewLate {
+		late = words.Percent(float64(b.LateConverted)/float64(b.Converted)) + " of the units that have converted"
+	}
+	return fmt.Sprintf("The property %s arrived with the outcome or after the exposure for %s, and %s of all units have no value. "+
 		"A treatment can affect which units get a value, so the comparisons within segments may be biased. Send the property with an event before the exposure.",
-		b.Property, words.Percent(float64(b.AfterExposure)/float64(b.Known)), words.Percent(1-float64(b.Known)/float64(b.Units)))
+		b.Property, late, words.Percent(1-float64(b.Known)/float64(b.Units)))
 }
 
 // describeLateEnrollment is describeBias for the treatments of the experiment with the given key.

@@ -57,8 +57,8 @@ const (
 // orderWarnings describes StrayRefunds and OrderProblems.
 func (r Report) orderWarnings() (out []string) {
 	if r.StrayRefunds > 0 {
-		out = append(out, "The refunds of "+words.CountNoun(r.StrayRefunds, "order")+" are not subtracted, because they name another user than the order, "+
-			"such as a guest. Merge the two IDs if they belong to one user, or else void the refunds and send them with the order's buyer.")
+		out = append(out, "The refunds or cancellations of "+words.CountNoun(r.StrayRefunds, "order")+" are not subtracted, because they name another user than "+
+			"the order, such as a guest. Merge the two IDs if they belong to one user, or else void these events and send them with the order's buyer.")
 	}
 	texts := map[string]string{
 		LineItems: "Some orders have several purchase events with one timestamp and different totals, of which only the last counts. " +

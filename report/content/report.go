@@ -37,7 +37,7 @@ type Report struct {
 	SuspectedDuplicates []SuspectedDuplicates `json:"suspected_duplicates,omitempty"`
 	// Present if exposed units have events under another spelling of their ID.
 	LookalikeIDs *LookalikeIDs `json:"lookalike_ids,omitempty"`
-	// The number of orders with a refund that is not subtracted, because the refund names another user than the order.
+	// The number of orders with a refund or a cancellation that is ignored, because that event names another user than the order.
 	StrayRefunds int64 `json:"stray_refunds,omitempty"`
 	// The problems in a sample of the orders: line_items, excess_discounts, repeated_refunds and repeated_purchases.
 	OrderProblems []string `json:"order_problems,omitempty"`

@@ -29,7 +29,8 @@ func (r Report) scopeWarnings() (warnings []string) {
 	}
 	if r.UnevenMerges {
 		warnings = append(warnings, "The share of the units that sign in depends on the treatment. An account's events, such as purchases on another device, count "+
-			"only after its visitor's ID is merged, so a treatment with more sign-ins can lead without causing those events. Compare a metric that needs no account.")
+			"only after its visitor's ID is merged, so a treatment with more sign-ins can lead without causing those events. "+
+			"That treatment can also lose its buyers as units with two treatments. Compare a metric that needs no account.")
 	}
 	if r.CountsPastItsEnd {
 		warnings = append(warnings, "All exposures were imported, and many counted events are from over a week after the last exposure. If the experiment had ended "+

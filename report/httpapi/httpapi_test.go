@@ -147,6 +147,7 @@ func send(t *testing.T, req *http.Request, accept ...string) *httptest.ResponseR
 		}}}},
 	}}
 	full.Metrics[0].HeadToHead, full.BeatControl, full.Breakdown = []content.HeadToHead{{Look: 1}}, []string{"blue"}, &content.Breakdown{IsUneven: true}
+	full.GoalChange, full.Breakdown.Converted, full.Breakdown.LateConverted = &content.GoalChange{}, 1, 1
 	missing := content.MissingMonths{Months: []string{"2026-01"}, OnlyErased: true}
 	full.Breakdown.Missing, full.LeftOut.Erased, full.LeftOut.IsUneven = &missing, 1, true
 	full.Missing = &content.MissingEvents{MissingMonths: missing, Metrics: []string{"m"}, OnlyBaseline: true, SplitOrders: &content.SplitOrders{Months: missing.Months}}

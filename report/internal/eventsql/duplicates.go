@@ -87,7 +87,7 @@ func (s Scope) FindSuspectedDuplicates(ctx context.Context, e experiment.Experim
 		arrivedBy = *s.asOf
 	}
 	q := s.postgresQuery(s.Run, types, since.Add(-s.tolerance), s.Horizon, arrivedBy, experiment.ClockSkew)
-	events, err := collect[sampledEvent](ctx, q, "compare imported events with other events", sampledEventsSQL)
+	events, err := collect[sampledEvent](ctx, q, "compare imported events with other events", s.withSample(sampledEventsSQL))
 	byType := map[string]map[[16]byte][]*sampledEvent{}
 	for i := range events {
 		event := &events[i]

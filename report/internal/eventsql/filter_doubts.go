@@ -42,7 +42,11 @@ func (s Scope) FindDoubtfulConditions(ctx context.Context, e experiment.Experime
 // countExposed counts the run's exposures, including those that the report excludes.
 func (s Scope) countExposed(ctx context.Context) (int64, error) {
 	q := s.query()
-	rows, err := collectOnce[struct{ Units int64 }](ctx, s, q, "count the exposures", `SELECT count(*) AS units FROM exposure WHERE run_id = $1`)
+	sql := `SELECT count(*) AS units FROM exposure WHERE run_id = $1`
+	if s.domain != nil {
+		sql = `SELECT count(*) AS units FROM ` + assignedSQL(q, s) + ` a`
+	}
+	rows, err := collectOnce[struct{ Units int64 }](ctx, s, q, "count the exposures", sql)
 	if err != nil {
 		return 0, err
 	}

@@ -25,13 +25,15 @@ type Span struct{ From, To time.Time }
 type domainUnits struct {
 	groups string // a FROM item with the result of domainGroupsSQL
 	span   Span
+
+	groupsInPostgres string // the query of domainGroupsSQL, for the statements that only PostgreSQL runs
 }
 
 // OfDomain returns a scope with the units of a domain instead of the units of a run. path has the domain, followed by
 // its ancestors.
 func (s Scope) OfDomain(ctx context.Context, path []experiment.Domain, unitType string, span Span) (Scope, error) {
 	groups := domainGroupsSQL(path, unitType)
-	if s.domain = (&domainUnits{`(` + groups + `)`, span}); s.duck == nil {
+	if s.domain = (&domainUnits{`(` + groups + `)`, span, groups}); s.duck == nil {
 		return s, nil
 	}
 	s.domain.groups = "domain_unit"
@@ -91,19 +93,32 @@ WHERE a.treatment = `+strconv.Itoa(int(HeldOut))+` AND `+inSQL(q, `t.run_id`, ru
 }
 
 // Regrouped counts the merged identities that had an event in the span under an ID of the other group. Such a user has changed groups
-// at the sign-in.
-func (s Scope) Regrouped(ctx context.Context) (units int64, err error) {
+// at the sign-in. converted counts those identities that also had an event of the type outcome.
+func (s Scope) Regrouped(ctx context.Context, outcome string) (units, converted int64, err error) {
 	if !s.Aliased {
-		return 0, nil
+		return 0, 0, nil
 	}
 	q, span := s.query(), s.domain.span
-	row, err := collectOne[struct{ Units int64 }](ctx, q, "count the units that have changed their holdout group", `
-SELECT count(DISTINCT a.unit_key) AS units
-FROM `+assignedIDsSQL(q, s)+` a JOIN `+s.domain.groups+` own ON own.key = a.id
-WHERE own.treatment <> a.treatment AND EXISTS (
-	SELECT 1 FROM event e
-	WHERE e.unit_key = a.id AND e.type NOT LIKE '(%' AND e.occurred_at >= `+q.timeSQL(span.From)+` AND e.occurred_at < `+q.timeSQL(span.To)+`)`)
-	return row.Units, err
+	row, err := collectOne[struct{ Units, Converted int64 }](ctx, q, "count the units that have changed their holdout group", `
+SELECT count(*) AS units, count(*) FILTER (WHERE has_converted) AS converted FROM (
+	SELECT bool_or(e.type = `+q.Arg(outcome, "text")+`) AS has_converted
+	FROM `+assignedIDsSQL(q, s)+` a
+	JOIN alias merged ON merged.unit_key = a.id
+	JOIN event e ON e.unit_key = a.id
+	LEFT JOIN `+s.domain.groups+` own ON own.key = a.id
+	WHERE e.type NOT LIKE '(%' AND e.occurred_at >= `+q.timeSQL(span.From)+` AND e.occurred_at < `+q.timeSQL(span.To)+`
+	GROUP BY a.unit_key HAVING bool_or(own.treatment <> a.treatment)
+) regrouped`)
+	return row.Units, row.Converted, err
+}
+
+// withSample makes a statement that reads exposureSampleSQL work for the units of a domain too.
+func (s Scope) withSample(sql string) string {
+	if s.domain == nil {
+		return sql
+	}
+	return strings.Replace(sql, exposureSampleSQL,
+		`(SELECT key AS unit_key FROM (`+s.domain.groupsInPostgres+`) grouped WHERE $1::integer IS NOT NULL ORDER BY key LIMIT 1000)`, 1)
 }
 
 // bucketHashSQL returns an SQL expression for the hash of the unit u under a salt. It is the hash that package

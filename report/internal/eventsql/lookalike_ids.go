@@ -44,7 +44,7 @@ func listOtherSpellings(id string) []string {
 
 // FindLookalikeIDs counts the units in a sample whose ID has events for e's metrics under another spelling. It returns nil if there are none.
 func (s Scope) FindLookalikeIDs(ctx context.Context, e experiment.Experiment, since time.Time) (found *content.LookalikeIDs, err error) {
-	sample, err := collect[experiment.Unit](ctx, s.postgresQuery(s.Run), "read a sample of the exposed IDs", sampledIDsSQL)
+	sample, err := collect[experiment.Unit](ctx, s.postgresQuery(s.Run), "read a sample of the exposed IDs", s.withSample(sampledIDsSQL))
 	if err != nil {
 		return nil, err
 	}

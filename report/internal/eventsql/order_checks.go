@@ -16,7 +16,7 @@ import (
 // sampledRefundPages limits how much of the table event PostgreSQL reads, because no index finds refunds. The report engine reads all purchases.
 const sampledRefundPages = `20000`
 
-// CountStrayRefunds counts the counted orders that have a refund since a time under another user's ID. A refund reaches its order through its
+// CountStrayRefunds counts the counted orders that have a refund or a cancellation since a time under another user's ID. A refund reaches its order through its
 // unit, and the report's other queries never read the events of a guest's ID. If that ID has an order with the same order ID, the refund
 // is stray only if both orders were placed together, and the counted order has no refund. An order ID that several buyers have identifies no order.
 func (s Scope) CountStrayRefunds(ctx context.Context, e experiment.Experiment, since time.Time) (int64, error) {
@@ -36,19 +36,20 @@ func (s Scope) CountStrayRefunds(ctx context.Context, e experiment.Experiment, s
 	skew := q.Arg(experiment.ClockSkew, "interval")
 	row, err := collectOne[struct{ Orders int64 }](ctx, q, "look for refunds that name another buyer", `
 WITH refund AS MATERIALIZED (
-	SELECT e.order_id, coalesce(m.person, e.unit_key) AS person, (
+	SELECT e.order_id, coalesce(m.person, e.unit_key) AS person, e.items_total < 0 AS is_refund, (
 		SELECT min(own.occurred_at) FROM `+q.eventTableSQL(experiment.EventPurchase)+` own
-		WHERE own.unit_key = e.unit_key AND own.order_id = e.order_id AND own.type = 'purchase' AND own.items_total >= 0) AS placed_at
+		WHERE own.unit_key = e.unit_key AND own.order_id = e.order_id AND own.type = 'purchase' AND own.items_total > 0) AS placed_at
 	FROM `+refunds+` LEFT JOIN alias m ON m.unit_key = e.unit_key
-	WHERE e.type = 'purchase' AND e.items_total < 0 AND e.order_id IS NOT NULL AND coalesce(e.sender, 1) = 1 AND `+isKnown+`
+	WHERE e.type = 'purchase' AND e.items_total <= 0 AND e.order_id IS NOT NULL AND coalesce(e.sender, 1) = 1 AND `+isKnown+`
 )
 SELECT count(*) AS orders FROM (
 	SELECT total.order_id FROM (`+orders+`) total JOIN refund ON refund.order_id = total.order_id
 	WHERE EXISTS (SELECT 1 FROM refund) AND NOT total.late AND total.occurred_at >= total.exposed + `+q.Arg(-s.tolerance, "interval")+`
 	GROUP BY total.order_id
 	HAVING count(DISTINCT total.unit_key) FILTER (WHERE total.items_total > 0) = 1 AND (
-		bool_or(`+isForeign+` AND refund.placed_at IS NULL)
-		OR bool_or(`+isForeign+` AND refund.placed_at BETWEEN total.occurred_at - `+skew+` AND total.occurred_at + `+skew+`) AND min(total.items_total) >= 0)
+		bool_or(`+isForeign+` AND is_refund AND refund.placed_at IS NULL)
+		OR bool_or(`+isForeign+` AND is_refund AND refund.placed_at BETWEEN total.occurred_at - `+skew+` AND total.occurred_at + `+skew+`) AND min(total.items_total) >= 0
+		OR bool_or(`+isForeign+` AND NOT is_refund AND refund.placed_at IS NULL) AND NOT bool_or(total.items_total = 0))
 ) refunded`)
 	return row.Orders, err
 }

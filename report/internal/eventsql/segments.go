@@ -76,6 +76,7 @@ func (s Scope) CheckBreakdown(ctx context.Context, e experiment.Experiment, by s
 	for _, m := range analysis.MetricsOf(e) {
 		outcomes = append(outcomes, m.Event)
 	}
+	goal := outcomes[max(0, slices.IndexFunc(analysis.MetricsOf(e), experiment.Metric.IsGoal))]
 	dimensions, err := s.findDimensions(ctx, by)
 	if err != nil {
 		return nil, err
@@ -85,8 +86,13 @@ func (s Scope) CheckBreakdown(ctx context.Context, e experiment.Experiment, by s
 		q := s.query()
 		isLate, joins := d.joinSQL(0, func(source valueSource) string { return source.isLate(q, s, outcomes) })
 		out, err := collectOne[content.Breakdown](ctx, q, fmt.Sprintf("cannot check when the property %q became known", d.name), `
-SELECT count(*) AS units, count(value) AS known, count(*) FILTER (WHERE value) AS after_exposure
-FROM (SELECT `+isLate+` AS value FROM (SELECT a.unit_key `+fromExposedSQL(q, s)+`) unit`+joins+`) timing`)
+SELECT count(*) AS units, count(value) AS known, count(*) FILTER (WHERE value) AS after_exposure,
+	count(buyer) AS converted, count(buyer) FILTER (WHERE value) AS late_converted
+FROM (SELECT unit_key, `+isLate+` AS value FROM (SELECT a.unit_key `+fromExposedSQL(q, s)+`) unit`+joins+`) timing
+LEFT JOIN (
+	SELECT DISTINCT unit_key AS buyer FROM (`+exposedEventsSQL(q, s, eventFilter{event: goal}, ``)+`) outcome
+	WHERE NOT late AND occurred_at >= exposed + `+q.Arg(-s.tolerance, "interval")+`
+) converted ON buyer = timing.unit_key`)
 		if err != nil {
 			return nil, err
 		}

@@ -28,25 +28,31 @@ type Uncounted struct {
 	WindowsWithoutData  []string                      `json:"windows_without_data,omitempty"`
 }
 
-// FindUncounted examines the events for the metrics of e.
+// FindUncounted examines the events for the metrics of e. For the units of a domain, it omits the checks that need the exposures of a run.
 func (s Scope) FindUncounted(ctx context.Context, e experiment.Experiment, firstExposure time.Time) (u Uncounted, err error) {
-	for _, check := range []func(){
-		func() { u.LateHistory, err = s.FindLateHistory(ctx, e) },
+	checks := []func(){
 		func() { u.IgnoredCorrections, err = s.FindIgnoredCorrections(ctx, e) },
 		func() { u.DoubtfulConditions, err = s.FindDoubtfulConditions(ctx, e) },
 		func() { u.SuspectedDuplicates, err = s.FindSuspectedDuplicates(ctx, e, firstExposure) },
 		func() { u.StrayRefunds, err = s.CountStrayRefunds(ctx, e, firstExposure) },
-		func() { u.EarlyEvents, err = s.FindEarlyEvents(ctx, e) },
 		func() { u.OrderProblems, err = s.FindOrderProblems(ctx, e) },
+		func() { u.LookalikeIDs, err = s.FindLookalikeIDs(ctx, e, firstExposure) },
+	}
+	checksOfRuns := []func(){
+		func() { u.LateHistory, err = s.FindLateHistory(ctx, e) },
+		func() { u.EarlyEvents, err = s.FindEarlyEvents(ctx, e) },
 		func() { u.RetriedFunnels, err = s.FindRetriedFunnels(ctx, e) },
 		func() { u.UnevenTiming, err = s.FindUnevenTiming(ctx, e) },
 		func() { u.CountsPastItsEnd, err = s.CountsPastItsEnd(ctx, e) },
 		func() { u.EarlyFunnels, err = s.FindEarlyFunnels(ctx, e) },
 		func() { u.UnevenMerges, err = s.HasUnevenMerges(ctx, e) },
 		func() { u.WindowsWithoutData, err = s.FindWindowsWithoutData(ctx, e) },
-		func() { u.LookalikeIDs, err = s.FindLookalikeIDs(ctx, e, firstExposure) },
 		func() { u.OtherUnitTypes, err = s.FindOtherUnitTypes(ctx, e, firstExposure) },
-	} {
+	}
+	if s.domain == nil {
+		checks = append(checks, checksOfRuns...)
+	}
+	for _, check := range checks {
 		if check(); err != nil {
 			break
 		}

@@ -53,8 +53,8 @@ GROUP BY unit.cell`)
 }
 
 // HasUnevenMerges reports whether a treatment changes how many units are merged with another ID. An account's events reach a visitor only
-// through the merge, so more sign-ins also reveal events that the treatment has not caused. If a conversion causes the sign-in, as at a
-// checkout, the units without an event of the first metric do not differ, and the result is false.
+// through the merge, so more sign-ins also reveal events that the treatment has not caused. If conversions explain the difference, as at a
+// checkout with the same sign-in in all treatments, neither the converted nor the other units differ, and the result is false.
 func (s Scope) HasUnevenMerges(ctx context.Context, e experiment.Experiment) (bool, error) {
 	if !s.Aliased {
 		return false, nil
@@ -79,13 +79,12 @@ LEFT JOIN (
 	SELECT DISTINCT unit_key FROM (`+exposedEventsSQL(q, s, c, ``)+`) seen WHERE NOT late AND occurred_at >= exposed + `+q.Arg(c.from, "interval")+`
 ) active ON active.unit_key = unit.unit_key
 GROUP BY 1, 2`)
-	var all, inactive []analysis.CellShare
+	byEvent := map[bool][]analysis.CellShare{}
 	for _, g := range groups {
-		if all = append(all, g.CellShare); !g.HasEvent {
-			inactive = append(inactive, g.CellShare)
-		}
+		byEvent[g.HasEvent] = append(byEvent[g.HasEvent], g.CellShare)
 	}
-	return analysis.AreSharesUneven(all) && analysis.AreSharesUneven(inactive), err
+	isUnexplained := analysis.AreSharesUneven(byEvent[false]) || analysis.AreSharesUneven(byEvent[true])
+	return isUnexplained && analysis.AreSharesUneven(slices.Concat(byEvent[false], byEvent[true])), err
 }
 
 // FindUnevenTiming returns the event types of e's metrics that precede the exposure more often in one treatment. A treatment that reports

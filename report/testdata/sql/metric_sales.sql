@@ -319,11 +319,11 @@ GROUP BY period, treatment, currency, is_capped;
 
 -- $3 = 5m0s, $4 = -1m0s
 WITH refund AS MATERIALIZED (
-  SELECT e.order_id, coalesce(m.person, e.unit_key) AS person, (
+  SELECT e.order_id, coalesce(m.person, e.unit_key) AS person, e.items_total < 0 AS is_refund, (
     SELECT min(own.occurred_at) FROM event own
-    WHERE own.unit_key = e.unit_key AND own.order_id = e.order_id AND own.type = 'purchase' AND own.items_total >= 0) AS placed_at
+    WHERE own.unit_key = e.unit_key AND own.order_id = e.order_id AND own.type = 'purchase' AND own.items_total > 0) AS placed_at
   FROM event e TABLESAMPLE SYSTEM (least(100, 100.0 * 20000 * 8192 / greatest(1, (SELECT sum(heap_bytes)::bigint FROM event_partition)))) REPEATABLE (1) LEFT JOIN alias m ON m.unit_key = e.unit_key
-  WHERE e.type = 'purchase' AND e.items_total < 0 AND e.order_id IS NOT NULL AND coalesce(e.sender, 1) = 1 AND e.occurred_at >= $2::timestamptz AND NOT (false)
+  WHERE e.type = 'purchase' AND e.items_total <= 0 AND e.order_id IS NOT NULL AND coalesce(e.sender, 1) = 1 AND e.occurred_at >= $2::timestamptz AND NOT (false)
 )
 SELECT count(*) AS orders FROM (
   SELECT total.order_id FROM (
@@ -341,8 +341,9 @@ SELECT count(*) AS orders FROM (
   WHERE EXISTS (SELECT 1 FROM refund) AND NOT total.late AND total.occurred_at >= total.exposed + $4::interval
   GROUP BY total.order_id
     HAVING count(DISTINCT total.unit_key) FILTER (WHERE total.items_total > 0) = 1 AND (
-      bool_or(total.items_total > 0 AND refund.person <> total.unit_key AND refund.placed_at IS NULL)
-      OR bool_or(total.items_total > 0 AND refund.person <> total.unit_key AND refund.placed_at BETWEEN total.occurred_at - $3::interval AND total.occurred_at + $3::interval) AND min(total.items_total) >= 0)
+      bool_or(total.items_total > 0 AND refund.person <> total.unit_key AND is_refund AND refund.placed_at IS NULL)
+      OR bool_or(total.items_total > 0 AND refund.person <> total.unit_key AND is_refund AND refund.placed_at BETWEEN total.occurred_at - $3::interval AND total.occurred_at + $3::interval) AND min(total.items_total) >= 0
+      OR bool_or(total.items_total > 0 AND refund.person <> total.unit_key AND NOT is_refund AND refund.placed_at IS NULL) AND NOT bool_or(total.items_total = 0))
 ) refunded;
 
 -- $2 = 999.999ms, $3 = 999.999ms, $4 = -1m0s

@@ -67,6 +67,15 @@ SELECT EXISTS (
   SELECT FROM event TABLESAMPLE SYSTEM (least(100, 100.0 * 500 * 8192 / greatest(1, (SELECT sum(heap_bytes)::bigint FROM event_partition)))) REPEATABLE (1)
   WHERE type = ANY ($1) AND (is_from_sql OR (created_at IS NULL AND NOT (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0' OR id_origin IS NOT NULL) AND NOT (substr(id::text, 15, 1) = '5' AND substr(id::text, 20, 1) = '1' AND id_origin IS NULL)) OR (substr(id::text, 15, 1) = '5' AND substr(id::text, 20, 1) = '1' AND id_origin IS NULL))) AS found;
 
+SELECT u.type, u.id
+FROM (SELECT unit_key FROM (SELECT unit_key, run_id FROM exposure ORDER BY unit_key, run_id LIMIT 100000) low WHERE run_id = $1 LIMIT 1000) x
+CROSS JOIN LATERAL (SELECT type, id FROM unit WHERE key = x.unit_key OFFSET 0) u;
+
+SELECT count(DISTINCT owner) AS units FROM unnest($5::integer[], $6::uuid[]) spelling (owner, key)
+WHERE EXISTS (SELECT FROM event WHERE unit_key = spelling.key AND type = ANY ($2) AND occurred_at BETWEEN $3 AND $4 OFFSET 0)
+  AND NOT EXISTS (SELECT FROM assignment WHERE unit_key = spelling.key AND run_id = $1 OFFSET 0)
+  AND NOT EXISTS (SELECT FROM alias WHERE unit_key = spelling.key OFFSET 0);
+
 -- $3 = 1m0s
 SELECT type FROM (SELECT unit_key FROM (SELECT unit_key, run_id FROM exposure ORDER BY unit_key, run_id LIMIT 100000) low WHERE run_id = $1 LIMIT 1000) unit_sample
 CROSS JOIN LATERAL (SELECT exposed_at FROM exposure WHERE unit_key = unit_sample.unit_key AND run_id = $1 OFFSET 0) x
@@ -116,15 +125,6 @@ FROM past, unit CROSS JOIN LATERAL (
   SELECT occurred_at FROM event WHERE unit_key = unit.unit_key AND occurred_at BETWEEN exposed_at AND $4 AND type = ANY ($2)
   ORDER BY occurred_at DESC LIMIT 100
 ) e;
-
-SELECT u.type, u.id
-FROM (SELECT unit_key FROM (SELECT unit_key, run_id FROM exposure ORDER BY unit_key, run_id LIMIT 100000) low WHERE run_id = $1 LIMIT 1000) x
-CROSS JOIN LATERAL (SELECT type, id FROM unit WHERE key = x.unit_key OFFSET 0) u;
-
-SELECT count(DISTINCT owner) AS units FROM unnest($5::integer[], $6::uuid[]) spelling (owner, key)
-WHERE EXISTS (SELECT FROM event WHERE unit_key = spelling.key AND type = ANY ($2) AND occurred_at BETWEEN $3 AND $4 OFFSET 0)
-  AND NOT EXISTS (SELECT FROM assignment WHERE unit_key = spelling.key AND run_id = $1 OFFSET 0)
-  AND NOT EXISTS (SELECT FROM alias WHERE unit_key = spelling.key OFFSET 0);
 
 SELECT event, u.type AS unit_type, count(*) AS events, coalesce(
     (SELECT l.unit_type FROM run r JOIN experiment e ON e.id = r.experiment_id JOIN layer l ON l.id = e.layer_id WHERE r.id = $1), '') AS expected

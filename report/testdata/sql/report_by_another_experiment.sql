@@ -389,9 +389,10 @@ FROM (
 ) unit
 GROUP BY other_run, other_cell, treatment, currency, is_capped;
 
--- $2 = 1m0s
-SELECT count(*) AS units, count(value) AS known, count(*) FILTER (WHERE value) AS after_exposure
-FROM (SELECT coalesce(source0_0.value) AS value FROM (SELECT a.unit_key FROM (SELECT * FROM (
+-- $2 = 1m0s, $4 = visit, $5 = -336h0m0s, $6 = -1m0s
+SELECT count(*) AS units, count(value) AS known, count(*) FILTER (WHERE value) AS after_exposure,
+  count(buyer) AS converted, count(buyer) FILTER (WHERE value) AS late_converted
+FROM (SELECT unit_key, coalesce(source0_0.value) AS value FROM (SELECT a.unit_key FROM (SELECT * FROM (
         SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
         FROM assignment a
         LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
@@ -437,4 +438,35 @@ FROM (SELECT coalesce(source0_0.value) AS value FROM (SELECT a.unit_key FROM (SE
       WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion UNION ALL SELECT m.person FROM (SELECT unit_key FROM exclusion) listed JOIN alias m USING (unit_key)) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1 UNION ALL SELECT m.person FROM (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1) listed JOIN alias m USING (unit_key))) a ON a.id = o.unit_key
     WHERE o.run_id = ANY ($3::integer[]) AND NOT (false)
     ORDER BY a.unit_key, o.run_id, o.assigned_at, o.treatment
-  ) source0_0 USING (unit_key)) timing;
+  ) source0_0 USING (unit_key)) timing
+LEFT JOIN (
+  SELECT DISTINCT unit_key AS buyer FROM (
+    SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned
+    FROM event e JOIN (
+      SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
+        greatest(a.exposed_at, a.assigned_at) AS exposed
+      FROM (
+        SELECT *, unit_key AS id FROM (
+          SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
+          FROM assignment a
+          LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
+          WHERE a.run_id = $1 AND NOT EXISTS (SELECT 1 FROM alias m WHERE m.unit_key = a.unit_key)) s
+        UNION ALL
+        SELECT p.*, m.unit_key FROM (
+          SELECT person AS unit_key, treatment, version, min(assigned_at) AS assigned_at, min(exposed_at) AS exposed_at
+          FROM (
+            SELECT m.person, a.assigned_at,
+              first_value(a.treatment) OVER age AS treatment, first_value(a.version) OVER age AS version,
+              CASE WHEN x.exposed_at IS NOT NULL THEN greatest(x.exposed_at, a.assigned_at) END AS exposed_at
+            FROM alias m
+            JOIN assignment a ON a.unit_key = m.unit_key
+            LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
+            WHERE a.run_id = $1
+            WINDOW age AS (PARTITION BY m.person ORDER BY a.assigned_at, a.treatment, a.version)
+          ) merged
+          GROUP BY person, treatment, version) p JOIN alias m ON m.person = p.unit_key
+      ) a
+      WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion UNION ALL SELECT m.person FROM (SELECT unit_key FROM exclusion) listed JOIN alias m USING (unit_key)) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1 UNION ALL SELECT m.person FROM (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1) listed JOIN alias m USING (unit_key))) a ON a.id = e.unit_key
+    WHERE e.type = $4::text AND e.occurred_at >= a.exposed + $5::interval) outcome
+  WHERE NOT late AND occurred_at >= exposed + $6::interval
+) converted ON buyer = timing.unit_key;

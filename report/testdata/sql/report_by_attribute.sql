@@ -604,9 +604,10 @@ FROM (
   GROUP BY cell, value
   WINDOW ascending AS (PARTITION BY cell ORDER BY value)) ranked GROUP BY cell;
 
--- $3 = 1m0s, $4 = city, $6 = city, $7 = city, $8 = city, $9 = 999.999ms, $10 = 5m0s, $11 = 1ms, $13 = 1µs, $15 = 1m0s, $16 = city, $18 = city, $20 = 1m0s, $21 = city, $23 = city, $24 = city, $25 = city, $26 = 999.999ms, $27 = 5m0s, $28 = 1ms, $30 = 1µs, $32 = 1m0s, $33 = city, $35 = city
-SELECT count(*) AS units, count(value) AS known, count(*) FILTER (WHERE value) AS after_exposure
-FROM (SELECT coalesce(source0_0.value, source0_1.value, source0_2.value, source0_3.value) AS value FROM (SELECT a.unit_key FROM (
+-- $3 = 1m0s, $4 = city, $6 = city, $7 = city, $8 = city, $9 = 999.999ms, $10 = 5m0s, $11 = 1ms, $13 = 1µs, $15 = 1m0s, $16 = city, $18 = city, $20 = 1m0s, $21 = city, $23 = city, $24 = city, $25 = city, $26 = 999.999ms, $27 = 5m0s, $28 = 1ms, $30 = 1µs, $32 = 1m0s, $33 = city, $35 = city, $38 = -1m0s
+SELECT count(*) AS units, count(value) AS known, count(*) FILTER (WHERE value) AS after_exposure,
+  count(buyer) AS converted, count(buyer) FILTER (WHERE value) AS late_converted
+FROM (SELECT unit_key, coalesce(source0_0.value, source0_1.value, source0_2.value, source0_3.value) AS value FROM (SELECT a.unit_key FROM (
       SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
       FROM assignment a
       LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
@@ -754,4 +755,19 @@ FROM (SELECT coalesce(source0_0.value, source0_1.value, source0_2.value, source0
       WHERE NOT late) seen
     WHERE value <> ''
     GROUP BY unit_key
-  ) source0_3 USING (unit_key)) timing;
+  ) source0_3 USING (unit_key)) timing
+LEFT JOIN (
+  SELECT DISTINCT unit_key AS buyer FROM (
+    SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned
+    FROM event e JOIN (
+      SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
+        greatest(a.exposed_at, a.assigned_at) AS exposed
+      FROM (SELECT *, unit_key AS id FROM (
+          SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
+          FROM assignment a
+          LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
+          WHERE a.run_id = $1) s) a
+      WHERE a.exposed_at IS NOT NULL AND a.unit_key < $37::uuid AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
+    WHERE e.type = 'purchase') outcome
+  WHERE NOT late AND occurred_at >= exposed + $38::interval
+) converted ON buyer = timing.unit_key;

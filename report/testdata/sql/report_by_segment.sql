@@ -203,9 +203,10 @@ FROM (
 ) unit
 GROUP BY period, treatment, currency, is_capped;
 
--- $3 = 1m0s, $4 = device, $5 = device, $6 = device, $7 = device, $8 = 999.999ms, $9 = 5m0s, $10 = 1ms, $11 = 1µs
-SELECT count(*) AS units, count(value) AS known, count(*) FILTER (WHERE value) AS after_exposure
-FROM (SELECT coalesce(source0_0.value) AS value FROM (SELECT a.unit_key FROM (
+-- $3 = 1m0s, $4 = device, $5 = device, $6 = device, $7 = device, $8 = 999.999ms, $9 = 5m0s, $10 = 1ms, $11 = 1µs, $12 = visit, $13 = -336h0m0s, $14 = -1m0s
+SELECT count(*) AS units, count(value) AS known, count(*) FILTER (WHERE value) AS after_exposure,
+  count(buyer) AS converted, count(buyer) FILTER (WHERE value) AS late_converted
+FROM (SELECT unit_key, coalesce(source0_0.value) AS value FROM (SELECT a.unit_key FROM (
       SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
       FROM assignment a
       LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
@@ -257,4 +258,19 @@ FROM (SELECT coalesce(source0_0.value) AS value FROM (SELECT a.unit_key FROM (
         WHERE (replaced_from <= known_at) IS NOT TRUE) ordered) seen
     WHERE value <> ''
     GROUP BY unit_key
-  ) source0_0 USING (unit_key)) timing;
+  ) source0_0 USING (unit_key)) timing
+LEFT JOIN (
+  SELECT DISTINCT unit_key AS buyer FROM (
+    SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned
+    FROM event e JOIN (
+      SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
+        greatest(a.exposed_at, a.assigned_at) AS exposed
+      FROM (SELECT *, unit_key AS id FROM (
+          SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
+          FROM assignment a
+          LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
+          WHERE a.run_id = $1) s) a
+      WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
+    WHERE e.type = $12::text AND e.occurred_at >= a.exposed + $13::interval) outcome
+  WHERE NOT late AND occurred_at >= exposed + $14::interval
+) converted ON buyer = timing.unit_key;

@@ -326,9 +326,10 @@ FROM (
 ) unit
 GROUP BY period, treatment, currency, is_capped;
 
--- $2 = device, $3 = device, $4 = device, $6 = 1m0s, $7 = device, $8 = device, $9 = device, $10 = device, $11 = 999.999ms, $12 = 5m0s, $13 = 1ms, $14 = 1µs
-SELECT count(*) AS units, count(value) AS known, count(*) FILTER (WHERE value) AS after_exposure
-FROM (SELECT coalesce(source0_0.value, source0_1.value) AS value FROM (SELECT a.unit_key FROM (
+-- $2 = device, $3 = device, $4 = device, $6 = 1m0s, $7 = device, $8 = device, $9 = device, $10 = device, $11 = 999.999ms, $12 = 5m0s, $13 = 1ms, $14 = 1µs, $15 = visit, $16 = -336h0m0s, $17 = -1m0s
+SELECT count(*) AS units, count(value) AS known, count(*) FILTER (WHERE value) AS after_exposure,
+  count(buyer) AS converted, count(buyer) FILTER (WHERE value) AS late_converted
+FROM (SELECT unit_key, coalesce(source0_0.value, source0_1.value) AS value FROM (SELECT a.unit_key FROM (
       SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
       FROM assignment a
       LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
@@ -395,11 +396,27 @@ FROM (SELECT coalesce(source0_0.value, source0_1.value) AS value FROM (SELECT a.
         WHERE (replaced_from <= known_at) IS NOT TRUE) ordered) seen
     WHERE value <> ''
     GROUP BY unit_key
-  ) source0_1 USING (unit_key)) timing;
+  ) source0_1 USING (unit_key)) timing
+LEFT JOIN (
+  SELECT DISTINCT unit_key AS buyer FROM (
+    SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned
+    FROM event e JOIN (
+      SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
+        greatest(a.exposed_at, a.assigned_at) AS exposed
+      FROM (SELECT *, unit_key AS id FROM (
+          SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
+          FROM assignment a
+          LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
+          WHERE a.run_id = $1) s) a
+      WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
+    WHERE e.type = $15::text AND e.occurred_at >= a.exposed + $16::interval) outcome
+  WHERE NOT late AND occurred_at >= exposed + $17::interval
+) converted ON buyer = timing.unit_key;
 
--- $2 = -24h0m0s
-SELECT count(*) AS units, count(value) AS known, count(*) FILTER (WHERE value) AS after_exposure
-FROM (SELECT coalesce(source0_0.value) AS value FROM (SELECT a.unit_key FROM (
+-- $2 = -24h0m0s, $3 = visit, $4 = -336h0m0s, $5 = -1m0s
+SELECT count(*) AS units, count(value) AS known, count(*) FILTER (WHERE value) AS after_exposure,
+  count(buyer) AS converted, count(buyer) FILTER (WHERE value) AS late_converted
+FROM (SELECT unit_key, coalesce(source0_0.value) AS value FROM (SELECT a.unit_key FROM (
       SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
       FROM assignment a
       LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
@@ -419,4 +436,19 @@ FROM (SELECT coalesce(source0_0.value) AS value FROM (SELECT a.unit_key FROM (
         WHERE true
           AND (e.type NOT LIKE '(%' OR e.type = '(moved purchase)' AND e.valid_until > a.exposed)
           AND coalesce(e.valid_from, e.occurred_at) < a.exposed + $2::interval) earlier) known
-  ) source0_0 USING (unit_key)) timing;
+  ) source0_0 USING (unit_key)) timing
+LEFT JOIN (
+  SELECT DISTINCT unit_key AS buyer FROM (
+    SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned
+    FROM event e JOIN (
+      SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
+        greatest(a.exposed_at, a.assigned_at) AS exposed
+      FROM (SELECT *, unit_key AS id FROM (
+          SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
+          FROM assignment a
+          LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
+          WHERE a.run_id = $1) s) a
+      WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
+    WHERE e.type = $3::text AND e.occurred_at >= a.exposed + $4::interval) outcome
+  WHERE NOT late AND occurred_at >= exposed + $5::interval
+) converted ON buyer = timing.unit_key;
