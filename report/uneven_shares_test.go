@@ -2,6 +2,7 @@ package report_test
 
 import (
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -35,12 +36,15 @@ func TestReport_warnsIfOneTreatmentMergesItsBuyers(t *testing.T) {
 	s := newStory(t, nil)
 	s.runStore(t)
 	a, b := s.exposeNewUnits("a", 300), s.exposeNewUnits("b", 300)
-	s.recordPurchases(s.now(), slices.Concat(a[:30], b[:30])...)
-	for _, id := range b[:30] {
+	s.recordPurchases(s.now(), slices.Concat(a[:30], b[:100])...)
+	for _, id := range b[:100] {
 		s.mergeIdentities(t, id, "account-"+id)
 	}
 	s.advanceClock(time.Hour)
-	s.expectReport("30/300 30/300", "The share of the units that sign in depends on the treatment")
+	r := s.expectReport("30/300 100/300", "b beats a", "The share of the units that sign in depends on the treatment")
+	if !strings.HasSuffix(r.Answer, "so read the warnings before you decide.") {
+		t.Errorf("the answer is %q", r.Answer)
+	}
 }
 
 // The second period has other weights, and more buyers in another currency in both treatments.

@@ -88,14 +88,15 @@ func decide(r Report) (answer, winner string, standing Standing) {
 	if c.leader != nil && len(c.rivals) == 0 {
 		answer += c.alsoBeatsText()
 	}
-	caveats := c.caveatsText(r, named) + c.metric.currencyCaveat() + r.Checks.interactionCaveat() + r.missingEventsCaveat() + r.LateHistory.caveat()
+	caveats := c.caveatsText(r, named) + c.metric.currencyCaveat() + r.Checks.interactionCaveat() + r.missingEventsCaveat() + r.LateHistory.caveat() +
+		r.recordingCaveat(c.metric)
 	if answer, standing = answer+caveats, Sure; caveats != "" || len(r.Warnings) > 0 {
 		standing = Doubtful
 	}
 	switch {
 	case r.bias() != "":
 		return "Unreliable result: " + r.bias() + ". In the current data, " + answer, "", Doubtful
-	case r.StoppedAt == nil && caveats != "" && (r.Checks.interactionCaveat() != "" || c.plannedAnalyses > 0):
+	case r.StoppedAt == nil && caveats != "" && (r.Checks.interactionCaveat()+r.recordingCaveat(c.metric) != "" || c.plannedAnalyses > 0):
 		return answer, "", standing
 	case r.StoppedAt == nil:
 		return answer + " The result is valid already, although the experiment is still running.", "", standing

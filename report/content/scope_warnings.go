@@ -1,6 +1,19 @@
 package content
 
-import "fmt"
+import (
+	"fmt"
+	"slices"
+)
+
+// recordingCaveat returns the sentence to append to a verdict on m if a check has found that the treatment affects which events count, and
+// otherwise "". The verdict stays, because a treatment can also cause such a difference legitimately.
+func (r Report) recordingCaveat(m Metric) string {
+	lacksProperty := slices.ContainsFunc(r.DoubtfulConditions, func(c DoubtfulCondition) bool { return c.Metric == m.Metric && c.Problem == UnevenProperty })
+	if r.UnevenMerges || m.UnevenValues || lacksProperty || slices.Contains(r.UnevenTiming, m.Event) || slices.Contains(r.RetriedFunnels, m.Metric) {
+		return " However, the treatments also differ in which of their events count, so read the warnings before you decide."
+	}
+	return ""
+}
 
 // scopeWarnings describes the cases in which the rules for which events count can distort a result.
 func (r Report) scopeWarnings() (warnings []string) {
