@@ -174,9 +174,9 @@ func TestFunnel_stepInWholeSeconds(t *testing.T) {
 		d.Metrics[0].Kind, d.Metrics[0].Steps = experiment.MetricFunnel, &experiment.Steps{"rounds", "basket"}
 	}
 	runOnBothEngines(t, withSteps, func(s *story) {
-		for _, milliseconds := range [][3]time.Duration{{1700, 1800, 1000}, {1700, 1000, 1000}, {1700, 1800, 0}, {1700, 1000, 1500}, {1700, 1600, 3000}} {
+		for _, milliseconds := range [][3]int{{1700, 1800, 1000}, {1700, 1000, 1000}, {1700, 1800, 0}, {1700, 1000, 1500}, {1700, 1600, 3000}} {
 			id := s.exposeNewUnits("a", 1)[0]
-			at := func(step int) time.Time { return s.now().Add(milliseconds[step] * time.Millisecond) }
+			at := func(step int) time.Time { return s.now().Add(time.Duration(milliseconds[step]) * time.Millisecond) }
 			s.importEvents(s.t, newRoundsEvent(id, at(0), 1), experiment.Event{Unit: unit(id), Type: "basket", OccurredAt: at(1)}, purchase(id, at(2), 100, "EUR"))
 		}
 		s.advanceClock(time.Hour)

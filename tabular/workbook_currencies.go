@@ -21,7 +21,7 @@ func findShownCurrency(format string) shownCurrency {
 }
 
 // setCurrency adds an entry to r.Currencies, unless code is empty.
-func (r *Row) setCurrency(column int, code string) {
+func setCurrency(r *Row, column int, code string) {
 	if code == "" {
 		return
 	}
@@ -35,7 +35,7 @@ func (r *Row) setCurrency(column int, code string) {
 // than an earlier cell of its column.
 func (s *sheetReader) noteCurrency(cell xml.StartElement, row *Row, column int) {
 	style, _ := strconv.Atoi(attributeOf(cell, "s"))
-	row.setCurrency(column, s.book.currencies[style].code)
+	setCurrency(row, column, s.book.currencies[style].code)
 	shown, t := s.book.currencies[style].symbol, s.book.table
 	if shown == "" || t.otherCurrency != "" {
 		return

@@ -101,7 +101,7 @@ func (m mergedCells) fillRow(row *Row) {
 		} else if c.text != "" && row.Fields[i] == "" {
 			row.Types = append(row.Types, make(CellTypes, len(row.Fields)-len(row.Types))...)
 			row.Fields[i], row.Types[i], row.Filled = c.text, c.cellType, append(row.Filled, i)
-			row.setCurrency(i, c.currency)
+			setCurrency(row, i, c.currency)
 		}
 	}
 }

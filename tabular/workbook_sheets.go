@@ -248,7 +248,7 @@ func (s *sheetSequence) arrangeFields(r Row) Row {
 	currencies := r.Currencies
 	r.Currencies = nil
 	for column, code := range currencies {
-		r.setCurrency(s.targets[column], code)
+		setCurrency(&r, s.targets[column], code)
 	}
 	for i, column := range r.Filled {
 		r.Filled[i] = s.targets[column]

@@ -157,7 +157,7 @@ func (b batch) changeStoredEvents(ctx context.Context, tx pgx.Tx) error {
 			return err
 		}
 	}
-	rows, _ := tx.Query(ctx, voidEventsSQL, b.args()...) //nolint:rowserrcheck // CollectRows returns the error.
+	rows, _ := tx.Query(ctx, voidEventsSQL, b.args()...) // CollectRows returns the error.
 	voided, err := pgx.CollectRows(rows, pgx.RowTo[[16]byte])
 	for _, id := range voided {
 		if err == nil {
