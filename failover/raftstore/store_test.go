@@ -329,10 +329,18 @@ func TestStore_handsLeadershipOver(t *testing.T) {
 		if err != nil {
 			return err
 		}
-		leads, led := receiveLeadership(t, next.LeaderCh()), receiveLeadership(t, old.LeaderCh())
+		leads, led := receiveLeadership(t, next.LeaderCh()), true
+		// The third node's vote can elect the new leader before the old leader hears of the new term.
+		testkit.Await(t, "old leader's report of its loss", func() bool {
+			select {
+			case led = <-old.LeaderCh():
+			default:
+			}
+			return !led || old.Term() > newTerm
+		})
 		_, index := old.State()
 		_, saved := old.Save(t.Context(), index, newState(1))
-		if again, err := next.Barrier(t.Context()); err != nil || again != newTerm {
+		if again, err := next.Barrier(t.Context()); err != nil || again != newTerm || old.Term() > newTerm {
 			return failover.ErrNotLeader // The leadership has changed again, so retry.
 		}
 		if newTerm <= term || !leads || led || !errors.Is(saved, failover.ErrNotLeader) {
