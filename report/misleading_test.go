@@ -127,6 +127,43 @@ func TestReport_warnsOfRefundsThatNameAnotherBuyer(t *testing.T) {
 	})
 }
 
+func TestReport_warnsOfCorrectionsThatNameAnotherBuyer(t *testing.T) {
+	t.Parallel()
+	runOnBothEngines(t, func(*experiment.Definition) {}, func(s *story) {
+		s.runStore(s.t)
+		users := s.exposeNewUnits("a", 3)
+		send := func(user, order string, total int64) {
+			s.advanceClock(time.Hour)
+			e := purchase(user, s.now(), total, "EUR")
+			e.Order = order
+			s.importEvents(s.t, e)
+		}
+		expect := func(want ...string) {
+			s.t.Helper()
+			s.advanceClock(time.Hour)
+			if got := s.readCurrentReport().OrderProblems; !slices.Equal(got, want) {
+				s.t.Errorf("the problems are %q, want %q", got, want)
+			}
+		}
+		for i, user := range users {
+			send(user, "first", int64(100+i)) // Each customer has an order with this ID.
+		}
+		for _, total := range []int64{100, 80} {
+			send(users[0], "copied", total)
+			send("company", "copied", total)
+		}
+		send("other shop", "older", 50)
+		send(users[1], "older", 100)
+		send(users[2], "corrected", 100)
+		expect()
+		send("account", "corrected", 60)
+		expect("stray_totals")
+		expectText(s.t, s.readCurrentReport(), "Some order IDs have another total under a second user's ID")
+		s.mergeIdentities(s.t, users[2], "account")
+		expect()
+	})
+}
+
 func TestReport_warnsOfOrderProblems(t *testing.T) {
 	t.Parallel()
 	runOnBothEngines(t, func(*experiment.Definition) {}, func(s *story) {

@@ -52,6 +52,7 @@ const (
 	ExcessDiscounts   = "excess_discounts"   // an order's discounts exceed its total
 	RepeatedRefunds   = "repeated_refunds"   // the API has received equal refunds of an order with one timestamp
 	RepeatedPurchases = "repeated_purchases" // the API has received equal purchases without an order ID with one timestamp
+	StrayTotals       = "stray_totals"       // an order's ID has another total under another user's ID
 )
 
 // orderWarnings describes StrayRefunds and OrderProblems.
@@ -69,6 +70,8 @@ func (r Report) orderWarnings() (out []string) {
 			"event ID, void the copy, and keep the ID in retries.",
 		RepeatedPurchases: "Some users have equal purchases with one timestamp and without an order ID, which all count. If a purchase was sent twice, " +
 			"void the copy. Give purchases an order ID, so that each order counts once.",
+		StrayTotals: "Some order IDs have another total under a second user's ID, and that total does not correct the order. If the total is a correction, " +
+			"merge the two IDs, or void the event and send it with the order's buyer. If the orders are separate, give their IDs different prefixes.",
 	}
 	for _, problem := range r.OrderProblems {
 		out = append(out, cmp.Or(texts[problem], "Some orders have the problem "+problem+"."))

@@ -16,6 +16,18 @@ import (
 // sampledRefundPages limits how much of the table event PostgreSQL reads, because no index finds refunds. The report engine reads all purchases.
 const sampledRefundPages = `20000`
 
+// fromAllOrdersSQL returns the clauses FROM and WHERE for the servers' purchase events e of all units since a time, with their aliases m.
+func fromAllOrdersSQL(q *Query, s Scope, since time.Time) string {
+	events := q.choose(`event e TABLESAMPLE SYSTEM (least(100, 100.0 * `+sampledRefundPages+` * 8192 / greatest(1, `+eventBytesSQL+`))) REPEATABLE (1)`,
+		columnar.PurchaseTable+` e`)
+	isKnown := `e.occurred_at >= ` + q.Arg(since.Add(-s.tolerance), "timestamptz") + ` AND NOT (` + isAfterCutoffSQL(q, s, effectiveTimeSQL) + `)`
+	if s.asOf != nil {
+		isKnown += ` AND e.received_at <= ` + q.Arg(*s.asOf, "timestamptz")
+	}
+	return `FROM ` + events + ` LEFT JOIN alias m ON m.unit_key = e.unit_key
+	WHERE e.type = 'purchase' AND e.order_id IS NOT NULL AND coalesce(e.sender, 1) = 1 AND ` + isKnown
+}
+
 // CountStrayRefunds counts the counted orders that have a refund or a cancellation since a time under another user's ID. A refund reaches its order through its
 // unit, and the report's other queries never read the events of a guest's ID. If that ID has an order with the same order ID, the refund
 // is stray only if both orders were placed together, and the counted order has no refund. An order ID that several buyers have identifies no order.
@@ -25,12 +37,6 @@ func (s Scope) CountStrayRefunds(ctx context.Context, e experiment.Experiment, s
 	}
 	s.breakdown, s.segment = nil, 0
 	q := s.query()
-	refunds := q.choose(`event e TABLESAMPLE SYSTEM (least(100, 100.0 * `+sampledRefundPages+` * 8192 / greatest(1, `+eventBytesSQL+`))) REPEATABLE (1)`,
-		columnar.PurchaseTable+` e`)
-	isKnown := `e.occurred_at >= ` + q.Arg(since.Add(-s.tolerance), "timestamptz") + ` AND NOT (` + isAfterCutoffSQL(q, s, effectiveTimeSQL) + `)`
-	if s.asOf != nil {
-		isKnown += ` AND e.received_at <= ` + q.Arg(*s.asOf, "timestamptz")
-	}
 	orders := exposedEventsSQL(q, s, eventFilter{event: experiment.EventPurchase}, `, e.order_id, e.items_total`)
 	const isForeign = `total.items_total > 0 AND refund.person <> total.unit_key`
 	skew := q.Arg(experiment.ClockSkew, "interval")
@@ -39,8 +45,7 @@ WITH refund AS MATERIALIZED (
 	SELECT e.order_id, coalesce(m.person, e.unit_key) AS person, e.items_total < 0 AS is_refund, (
 		SELECT min(own.occurred_at) FROM `+q.eventTableSQL(experiment.EventPurchase)+` own
 		WHERE own.unit_key = e.unit_key AND own.order_id = e.order_id AND own.type = 'purchase' AND own.items_total > 0) AS placed_at
-	FROM `+refunds+` LEFT JOIN alias m ON m.unit_key = e.unit_key
-	WHERE e.type = 'purchase' AND e.items_total <= 0 AND e.order_id IS NOT NULL AND coalesce(e.sender, 1) = 1 AND `+isKnown+`
+	`+fromAllOrdersSQL(q, s, since)+` AND e.items_total <= 0
 )
 SELECT count(*) AS orders FROM (
 	SELECT total.order_id FROM (`+orders+`) total JOIN refund ON refund.order_id = total.order_id
@@ -54,8 +59,27 @@ SELECT count(*) AS orders FROM (
 	return row.Orders, err
 }
 
-// FindOrderProblems examines the purchases of a sample of the units. Its results are the values of content.Report.OrderProblems.
-func (s Scope) FindOrderProblems(ctx context.Context, e experiment.Experiment) (problems []string, err error) {
+// strayTotalsSQL selects the problem content.StrayTotals for each counted order whose ID has a later total under one other user's ID. The copy
+// of an order for another unit type has the same amounts, and an order ID that three users have identifies no order.
+func strayTotalsSQL(q *Query, s Scope, since time.Time) string {
+	return `
+	SELECT '` + content.StrayTotals + `' AS problem
+	FROM counted total JOIN (
+		SELECT *, count(*) OVER (PARTITION BY order_id) AS persons FROM (
+			SELECT e.order_id, coalesce(m.person, e.unit_key) AS person, min(e.occurred_at) AS first_at, min(e.items_total) AS lowest, max(e.items_total) AS highest
+			` + fromAllOrdersSQL(q, s, since) + ` AND e.items_total > 0 AND e.order_id IN (SELECT order_id FROM counted)
+			GROUP BY 1, 2
+		) named
+	) other ON other.order_id = total.order_id AND other.persons <= 2 AND other.person <> total.unit_key
+	WHERE total.items_total > 0
+	GROUP BY total.order_id, total.unit_key
+	HAVING count(DISTINCT other.person) = 1 AND min(other.first_at) >= min(total.occurred_at) - ` + q.Arg(experiment.ClockSkew, "interval") + `
+		AND NOT (bool_or(total.items_total = other.lowest) AND bool_or(total.items_total = other.highest))`
+}
+
+// FindOrderProblems examines the purchases of a sample of the units, and other units' totals of the same orders since a time. Its results are the values of
+// content.Report.OrderProblems.
+func (s Scope) FindOrderProblems(ctx context.Context, e experiment.Experiment, since time.Time) (problems []string, err error) {
 	if !slices.Contains(listEventTypes(e), experiment.EventPurchase) {
 		return nil, nil
 	}
@@ -71,6 +95,10 @@ func (s Scope) FindOrderProblems(ctx context.Context, e experiment.Experiment) (
 	}
 	const isSentRefund = `items_total < 0 AND order_id IS NOT NULL AND ` + ordertable.NotFromFileSQL
 	rows, err := collect[struct{ Problem string }](ctx, q, "look for orders that count in an unexpected way", `
+WITH counted AS MATERIALIZED (
+	SELECT * FROM (`+exposedEventsSQL(q, s, eventFilter{event: experiment.EventPurchase}, `, `+orderColumnsSQL)+`) seen
+	WHERE NOT late AND occurred_at >= exposed + `+q.Arg(-s.tolerance, "interval")+`
+)
 SELECT DISTINCT problem FROM (
 	SELECT CASE
 		WHEN count(valid_from) = 0 AND count(DISTINCT items_total) FILTER (WHERE items_total > 0) > 1 AND `+isTogether(`occurred_at`)+` AND `+isTogether(`sequence_at`)+`
@@ -79,9 +107,9 @@ SELECT DISTINCT problem FROM (
 		WHEN count(*) FILTER (WHERE `+isSentRefund+`) > count(DISTINCT (items_total, occurred_at)) FILTER (WHERE `+isSentRefund+`) THEN '`+content.RepeatedRefunds+`'
 		WHEN order_id IS NULL AND count(*) FILTER (WHERE `+ordertable.NotFromFileSQL+`) > 1 THEN '`+content.RepeatedPurchases+`'
 	END AS problem
-	FROM (`+exposedEventsSQL(q, s, eventFilter{event: experiment.EventPurchase}, `, `+orderColumnsSQL)+`) purchase
-	WHERE NOT late AND occurred_at >= exposed + `+q.Arg(-s.tolerance, "interval")+`
+	FROM counted
 	GROUP BY unit_key, order_id, CASE WHEN order_id IS NULL THEN occurred_at END, CASE WHEN order_id IS NULL THEN items_total END, `+trustSQL()+`
+	UNION ALL`+strayTotalsSQL(q, s, since)+`
 ) examined WHERE problem IS NOT NULL ORDER BY 1`)
 	for _, r := range rows {
 		problems = append(problems, r.Problem)

@@ -35,7 +35,7 @@ func (s Scope) FindUncounted(ctx context.Context, e experiment.Experiment, first
 		func() { u.DoubtfulConditions, err = s.FindDoubtfulConditions(ctx, e) },
 		func() { u.SuspectedDuplicates, err = s.FindSuspectedDuplicates(ctx, e, firstExposure) },
 		func() { u.StrayRefunds, err = s.CountStrayRefunds(ctx, e, firstExposure) },
-		func() { u.OrderProblems, err = s.FindOrderProblems(ctx, e) },
+		func() { u.OrderProblems, err = s.FindOrderProblems(ctx, e, firstExposure) },
 		func() { u.LookalikeIDs, err = s.FindLookalikeIDs(ctx, e, firstExposure) },
 	}
 	checksOfRuns := []func(){

@@ -474,23 +474,24 @@ FROM (SELECT DISTINCT (CASE WHEN e.properties ->> $4::text IS NOT NULL THEN (CAS
       WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
     WHERE e.type = 'purchase') e WHERE NOT late AND occurred_at >= exposed + $6::interval) listed;
 
--- $2 = device, $3 = device, $4 = -1m0s
-SELECT treatment::smallint AS cell, count(*) AS units, round(sum(missing))::bigint AS matching
+-- $3 = device, $4 = device, $5 = -1m0s
+SELECT treatment::smallint AS cell, count(*) AS units, round(sum(missing))::bigint AS missing, round(sum(failing))::bigint AS failing
 FROM (
-  SELECT treatment, avg(CASE WHEN (CASE WHEN e.properties ->> $2::text IS NOT NULL THEN (CASE jsonb_typeof(e.properties -> $3::text) WHEN 'number' THEN trim_scale((e.properties -> $3::text)::numeric)::text
-          ELSE e.properties ->> $3::text END) COLLATE "C" END) IS NULL THEN 1 ELSE 0 END) AS missing FROM (
-    SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.properties, e.value, e.items_total, e.discounts, e.currency
-    FROM event e JOIN (
-      SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
-        greatest(a.exposed_at, a.assigned_at) AS exposed
-      FROM (SELECT *, unit_key AS id FROM (
-          SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
-          FROM assignment a
-          LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
-          WHERE a.run_id = $1) s) a
-      WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
-    WHERE e.type = 'purchase') e WHERE NOT late AND occurred_at >= exposed + $4::interval
-    AND (e.items_total <= 0) IS NOT TRUE
+  SELECT treatment, avg(CASE WHEN text IS NULL THEN 1 ELSE 0 END) AS missing,
+    avg(CASE WHEN text IS NOT NULL AND NOT (text = ANY ($2::text[])) THEN 1 ELSE 0 END) AS failing
+  FROM (SELECT unit_key, treatment, (CASE WHEN e.properties ->> $3::text IS NOT NULL THEN (CASE jsonb_typeof(e.properties -> $4::text) WHEN 'number' THEN trim_scale((e.properties -> $4::text)::numeric)::text
+          ELSE e.properties ->> $4::text END) COLLATE "C" END) AS text FROM (
+      SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.properties, e.value, e.items_total, e.discounts, e.currency
+      FROM event e JOIN (
+        SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
+          greatest(a.exposed_at, a.assigned_at) AS exposed
+        FROM (SELECT *, unit_key AS id FROM (
+            SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
+            FROM assignment a
+            LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
+            WHERE a.run_id = $1) s) a
+        WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
+      WHERE e.type = 'purchase') e WHERE NOT late AND occurred_at >= exposed + $5::interval AND (e.items_total <= 0) IS NOT TRUE) listed
   GROUP BY unit_key, treatment
 ) unit
 GROUP BY 1;

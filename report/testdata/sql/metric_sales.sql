@@ -317,13 +317,13 @@ FROM (
 ) unit
 GROUP BY period, treatment, currency, is_capped;
 
--- $3 = 5m0s, $4 = -1m0s
+-- $2 = 5m0s, $4 = -1m0s
 WITH refund AS MATERIALIZED (
   SELECT e.order_id, coalesce(m.person, e.unit_key) AS person, e.items_total < 0 AS is_refund, (
     SELECT min(own.occurred_at) FROM event own
     WHERE own.unit_key = e.unit_key AND own.order_id = e.order_id AND own.type = 'purchase' AND own.items_total > 0) AS placed_at
   FROM event e TABLESAMPLE SYSTEM (least(100, 100.0 * 20000 * 8192 / greatest(1, (SELECT sum(heap_bytes)::bigint FROM event_partition)))) REPEATABLE (1) LEFT JOIN alias m ON m.unit_key = e.unit_key
-  WHERE e.type = 'purchase' AND e.items_total <= 0 AND e.order_id IS NOT NULL AND coalesce(e.sender, 1) = 1 AND e.occurred_at >= $2::timestamptz AND NOT (false)
+  WHERE e.type = 'purchase' AND e.order_id IS NOT NULL AND coalesce(e.sender, 1) = 1 AND e.occurred_at >= $3::timestamptz AND NOT (false) AND e.items_total <= 0
 )
 SELECT count(*) AS orders FROM (
   SELECT total.order_id FROM (
@@ -342,20 +342,13 @@ SELECT count(*) AS orders FROM (
   GROUP BY total.order_id
     HAVING count(DISTINCT total.unit_key) FILTER (WHERE total.items_total > 0) = 1 AND (
       bool_or(total.items_total > 0 AND refund.person <> total.unit_key AND is_refund AND refund.placed_at IS NULL)
-      OR bool_or(total.items_total > 0 AND refund.person <> total.unit_key AND is_refund AND refund.placed_at BETWEEN total.occurred_at - $3::interval AND total.occurred_at + $3::interval) AND min(total.items_total) >= 0
+      OR bool_or(total.items_total > 0 AND refund.person <> total.unit_key AND is_refund AND refund.placed_at BETWEEN total.occurred_at - $2::interval AND total.occurred_at + $2::interval) AND min(total.items_total) >= 0
       OR bool_or(total.items_total > 0 AND refund.person <> total.unit_key AND NOT is_refund AND refund.placed_at IS NULL) AND NOT bool_or(total.items_total = 0))
 ) refunded;
 
--- $2 = 999.999ms, $3 = 999.999ms, $4 = -1m0s
-SELECT DISTINCT problem FROM (
-  SELECT CASE
-    WHEN count(valid_from) = 0 AND count(DISTINCT items_total) FILTER (WHERE items_total > 0) > 1 AND max(occurred_at) FILTER (WHERE items_total > 0) <= min(occurred_at) FILTER (WHERE items_total > 0) + $2::interval AND max(sequence_at) FILTER (WHERE items_total > 0) <= min(sequence_at) FILTER (WHERE items_total > 0) + $3::interval
-    THEN 'line_items'
-    WHEN bool_and(coalesce(discounts, 0) > items_total) FILTER (WHERE items_total > 0) THEN 'excess_discounts'
-    WHEN count(*) FILTER (WHERE items_total < 0 AND order_id IS NOT NULL AND (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0' OR id_origin IS NOT NULL)) > count(DISTINCT (items_total, occurred_at)) FILTER (WHERE items_total < 0 AND order_id IS NOT NULL AND (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0' OR id_origin IS NOT NULL)) THEN 'repeated_refunds'
-    WHEN order_id IS NULL AND count(*) FILTER (WHERE (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0' OR id_origin IS NOT NULL)) > 1 THEN 'repeated_purchases'
-    END AS problem
-  FROM (
+-- $2 = -1m0s, $3 = 999.999ms, $4 = 999.999ms, $6 = 5m0s
+WITH counted AS MATERIALIZED (
+  SELECT * FROM (
     SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.id, e.id_origin, coalesce(e.created_at, e.received_at) AS sequence_at, e.created_at IS NULL AS is_unstamped, e.valid_from,
       e.items_total, e.discounts, e.currency, e.order_id, e.sender
     FROM event e JOIN (
@@ -367,9 +360,33 @@ SELECT DISTINCT problem FROM (
           LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
           WHERE a.run_id = $1) s) a
       WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
-    WHERE e.type = 'purchase') purchase
-  WHERE NOT late AND occurred_at >= exposed + $4::interval
+    WHERE e.type = 'purchase') seen
+  WHERE NOT late AND occurred_at >= exposed + $2::interval
+)
+SELECT DISTINCT problem FROM (
+  SELECT CASE
+    WHEN count(valid_from) = 0 AND count(DISTINCT items_total) FILTER (WHERE items_total > 0) > 1 AND max(occurred_at) FILTER (WHERE items_total > 0) <= min(occurred_at) FILTER (WHERE items_total > 0) + $3::interval AND max(sequence_at) FILTER (WHERE items_total > 0) <= min(sequence_at) FILTER (WHERE items_total > 0) + $4::interval
+    THEN 'line_items'
+    WHEN bool_and(coalesce(discounts, 0) > items_total) FILTER (WHERE items_total > 0) THEN 'excess_discounts'
+    WHEN count(*) FILTER (WHERE items_total < 0 AND order_id IS NOT NULL AND (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0' OR id_origin IS NOT NULL)) > count(DISTINCT (items_total, occurred_at)) FILTER (WHERE items_total < 0 AND order_id IS NOT NULL AND (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0' OR id_origin IS NOT NULL)) THEN 'repeated_refunds'
+    WHEN order_id IS NULL AND count(*) FILTER (WHERE (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0' OR id_origin IS NOT NULL)) > 1 THEN 'repeated_purchases'
+    END AS problem
+  FROM counted
   GROUP BY unit_key, order_id, CASE WHEN order_id IS NULL THEN occurred_at END, CASE WHEN order_id IS NULL THEN items_total END, coalesce(sender, 1)
+  UNION ALL
+  SELECT 'stray_totals' AS problem
+  FROM counted total JOIN (
+    SELECT *, count(*) OVER (PARTITION BY order_id) AS persons FROM (
+      SELECT e.order_id, coalesce(m.person, e.unit_key) AS person, min(e.occurred_at) AS first_at, min(e.items_total) AS lowest, max(e.items_total) AS highest
+      FROM event e TABLESAMPLE SYSTEM (least(100, 100.0 * 20000 * 8192 / greatest(1, (SELECT sum(heap_bytes)::bigint FROM event_partition)))) REPEATABLE (1) LEFT JOIN alias m ON m.unit_key = e.unit_key
+      WHERE e.type = 'purchase' AND e.order_id IS NOT NULL AND coalesce(e.sender, 1) = 1 AND e.occurred_at >= $5::timestamptz AND NOT (false) AND e.items_total > 0 AND e.order_id IN (SELECT order_id FROM counted)
+      GROUP BY 1, 2
+    ) named
+  ) other ON other.order_id = total.order_id AND other.persons <= 2 AND other.person <> total.unit_key
+  WHERE total.items_total > 0
+  GROUP BY total.order_id, total.unit_key
+    HAVING count(DISTINCT other.person) = 1 AND min(other.first_at) >= min(total.occurred_at) - $6::interval
+    AND NOT (bool_or(total.items_total = other.lowest) AND bool_or(total.items_total = other.highest))
 ) examined WHERE problem IS NOT NULL ORDER BY 1;
 
 -- $2 = -24h0m0s, $3 = -1m0s

@@ -424,38 +424,39 @@ FROM (SELECT DISTINCT (CASE WHEN e.properties ->> $4::text IS NOT NULL THEN (CAS
       WHERE a.exposed_at IS NOT NULL AND greatest(a.exposed_at, a.assigned_at) < $8::timestamptz AND a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM (SELECT * FROM assignment_conflict WHERE imported_at IS NULL OR imported_at <= '2126-01-10T00:00:00Z'::timestamptz) c WHERE run_id = $1) AND greatest(a.exposed_at, a.assigned_at) <= $9::timestamptz) a ON a.id = e.unit_key
     WHERE (e.type = 'purchase' OR e.type = '(moved purchase)' AND (e.valid_until > $6::timestamptz OR e.valid_until > $7::timestamptz)) AND (e.valid_from > $7::timestamptz) IS NOT TRUE AND e.received_at <= $11::timestamptz) e WHERE NOT late AND occurred_at >= exposed + $12::interval) listed;
 
--- $2 = device, $3 = device, $10 = -1m0s
-SELECT treatment::smallint AS cell, count(*) AS units, round(sum(missing))::bigint AS matching
+-- $3 = device, $4 = device, $11 = -1m0s
+SELECT treatment::smallint AS cell, count(*) AS units, round(sum(missing))::bigint AS missing, round(sum(failing))::bigint AS failing
 FROM (
-  SELECT treatment, avg(CASE WHEN (CASE WHEN e.properties ->> $2::text IS NOT NULL THEN (CASE jsonb_typeof(e.properties -> $3::text) WHEN 'number' THEN trim_scale((e.properties -> $3::text)::numeric)::text
-          ELSE e.properties ->> $3::text END) COLLATE "C" END) IS NULL THEN 1 ELSE 0 END) AS missing FROM (
-    SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, coalesce(e.valid_from, e.occurred_at) > $8::timestamptz AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.properties, e.value, e.items_total, e.discounts, e.currency
-    FROM event e JOIN (
-      SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
-        greatest(a.exposed_at, a.assigned_at) AS exposed
-      FROM (SELECT *, unit_key AS id FROM (
-          SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
-          FROM (SELECT * FROM assignment WHERE imported_at IS NULL OR imported_at <= '2126-01-10T00:00:00Z'::timestamptz) a
-          LEFT JOIN (SELECT * FROM exposure WHERE imported_at IS NULL OR imported_at <= '2126-01-10T00:00:00Z'::timestamptz) x ON x.unit_key = a.unit_key AND x.run_id = $1
-          WHERE a.run_id = $1) s) a
-      WHERE a.exposed_at IS NOT NULL AND greatest(a.exposed_at, a.assigned_at) < $6::timestamptz AND a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM (SELECT * FROM assignment_conflict WHERE imported_at IS NULL OR imported_at <= '2126-01-10T00:00:00Z'::timestamptz) c WHERE run_id = $1) AND greatest(a.exposed_at, a.assigned_at) <= $7::timestamptz) a ON a.id = e.unit_key
-    WHERE (e.type = 'purchase' OR e.type = '(moved purchase)' AND (e.valid_until > $4::timestamptz OR e.valid_until > $5::timestamptz)) AND (e.valid_from > $5::timestamptz) IS NOT TRUE AND e.received_at <= $9::timestamptz) e WHERE NOT late AND occurred_at >= exposed + $10::interval
-    AND (e.items_total <= 0) IS NOT TRUE
+  SELECT treatment, avg(CASE WHEN text IS NULL THEN 1 ELSE 0 END) AS missing,
+    avg(CASE WHEN text IS NOT NULL AND NOT (text = ANY ($2::text[])) THEN 1 ELSE 0 END) AS failing
+  FROM (SELECT unit_key, treatment, (CASE WHEN e.properties ->> $3::text IS NOT NULL THEN (CASE jsonb_typeof(e.properties -> $4::text) WHEN 'number' THEN trim_scale((e.properties -> $4::text)::numeric)::text
+          ELSE e.properties ->> $4::text END) COLLATE "C" END) AS text FROM (
+      SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, coalesce(e.valid_from, e.occurred_at) > $9::timestamptz AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.properties, e.value, e.items_total, e.discounts, e.currency
+      FROM event e JOIN (
+        SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
+          greatest(a.exposed_at, a.assigned_at) AS exposed
+        FROM (SELECT *, unit_key AS id FROM (
+            SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
+            FROM (SELECT * FROM assignment WHERE imported_at IS NULL OR imported_at <= '2126-01-10T00:00:00Z'::timestamptz) a
+            LEFT JOIN (SELECT * FROM exposure WHERE imported_at IS NULL OR imported_at <= '2126-01-10T00:00:00Z'::timestamptz) x ON x.unit_key = a.unit_key AND x.run_id = $1
+            WHERE a.run_id = $1) s) a
+        WHERE a.exposed_at IS NOT NULL AND greatest(a.exposed_at, a.assigned_at) < $7::timestamptz AND a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM (SELECT * FROM assignment_conflict WHERE imported_at IS NULL OR imported_at <= '2126-01-10T00:00:00Z'::timestamptz) c WHERE run_id = $1) AND greatest(a.exposed_at, a.assigned_at) <= $8::timestamptz) a ON a.id = e.unit_key
+      WHERE (e.type = 'purchase' OR e.type = '(moved purchase)' AND (e.valid_until > $5::timestamptz OR e.valid_until > $6::timestamptz)) AND (e.valid_from > $6::timestamptz) IS NOT TRUE AND e.received_at <= $10::timestamptz) e WHERE NOT late AND occurred_at >= exposed + $11::interval AND (e.items_total <= 0) IS NOT TRUE) listed
   GROUP BY unit_key, treatment
 ) unit
 GROUP BY 1;
 
--- $11 = 5m0s, $12 = -1m0s
+-- $8 = 5m0s, $12 = -1m0s
 WITH refund AS MATERIALIZED (
   SELECT e.order_id, coalesce(m.person, e.unit_key) AS person, e.items_total < 0 AS is_refund, (
     SELECT min(own.occurred_at) FROM event own
     WHERE own.unit_key = e.unit_key AND own.order_id = e.order_id AND own.type = 'purchase' AND own.items_total > 0) AS placed_at
   FROM event e TABLESAMPLE SYSTEM (least(100, 100.0 * 20000 * 8192 / greatest(1, (SELECT sum(heap_bytes)::bigint FROM event_partition)))) REPEATABLE (1) LEFT JOIN alias m ON m.unit_key = e.unit_key
-  WHERE e.type = 'purchase' AND e.items_total <= 0 AND e.order_id IS NOT NULL AND coalesce(e.sender, 1) = 1 AND e.occurred_at >= $2::timestamptz AND NOT (coalesce(e.valid_from, e.occurred_at) > $3::timestamptz) AND e.received_at <= $4::timestamptz
+  WHERE e.type = 'purchase' AND e.order_id IS NOT NULL AND coalesce(e.sender, 1) = 1 AND e.occurred_at >= $9::timestamptz AND NOT (coalesce(e.valid_from, e.occurred_at) > $10::timestamptz) AND e.received_at <= $11::timestamptz AND e.items_total <= 0
 )
 SELECT count(*) AS orders FROM (
   SELECT total.order_id FROM (
-    SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, coalesce(e.valid_from, e.occurred_at) > $9::timestamptz AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.order_id, e.items_total
+    SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, coalesce(e.valid_from, e.occurred_at) > $6::timestamptz AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.order_id, e.items_total
     FROM event e JOIN (
       SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
         greatest(a.exposed_at, a.assigned_at) AS exposed
@@ -464,27 +465,20 @@ SELECT count(*) AS orders FROM (
           FROM (SELECT * FROM assignment WHERE imported_at IS NULL OR imported_at <= '2126-01-10T00:00:00Z'::timestamptz) a
           LEFT JOIN (SELECT * FROM exposure WHERE imported_at IS NULL OR imported_at <= '2126-01-10T00:00:00Z'::timestamptz) x ON x.unit_key = a.unit_key AND x.run_id = $1
           WHERE a.run_id = $1) s) a
-      WHERE a.exposed_at IS NOT NULL AND greatest(a.exposed_at, a.assigned_at) < $7::timestamptz AND a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM (SELECT * FROM assignment_conflict WHERE imported_at IS NULL OR imported_at <= '2126-01-10T00:00:00Z'::timestamptz) c WHERE run_id = $1) AND greatest(a.exposed_at, a.assigned_at) <= $8::timestamptz) a ON a.id = e.unit_key
-    WHERE (e.type = 'purchase' OR e.type = '(moved purchase)' AND (e.valid_until > $5::timestamptz OR e.valid_until > $6::timestamptz)) AND (e.valid_from > $6::timestamptz) IS NOT TRUE AND e.received_at <= $10::timestamptz) total JOIN refund ON refund.order_id = total.order_id
+      WHERE a.exposed_at IS NOT NULL AND greatest(a.exposed_at, a.assigned_at) < $4::timestamptz AND a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM (SELECT * FROM assignment_conflict WHERE imported_at IS NULL OR imported_at <= '2126-01-10T00:00:00Z'::timestamptz) c WHERE run_id = $1) AND greatest(a.exposed_at, a.assigned_at) <= $5::timestamptz) a ON a.id = e.unit_key
+    WHERE (e.type = 'purchase' OR e.type = '(moved purchase)' AND (e.valid_until > $2::timestamptz OR e.valid_until > $3::timestamptz)) AND (e.valid_from > $3::timestamptz) IS NOT TRUE AND e.received_at <= $7::timestamptz) total JOIN refund ON refund.order_id = total.order_id
   WHERE EXISTS (SELECT 1 FROM refund) AND NOT total.late AND total.occurred_at >= total.exposed + $12::interval
   GROUP BY total.order_id
     HAVING count(DISTINCT total.unit_key) FILTER (WHERE total.items_total > 0) = 1 AND (
       bool_or(total.items_total > 0 AND refund.person <> total.unit_key AND is_refund AND refund.placed_at IS NULL)
-      OR bool_or(total.items_total > 0 AND refund.person <> total.unit_key AND is_refund AND refund.placed_at BETWEEN total.occurred_at - $11::interval AND total.occurred_at + $11::interval) AND min(total.items_total) >= 0
+      OR bool_or(total.items_total > 0 AND refund.person <> total.unit_key AND is_refund AND refund.placed_at BETWEEN total.occurred_at - $8::interval AND total.occurred_at + $8::interval) AND min(total.items_total) >= 0
       OR bool_or(total.items_total > 0 AND refund.person <> total.unit_key AND NOT is_refund AND refund.placed_at IS NULL) AND NOT bool_or(total.items_total = 0))
 ) refunded;
 
--- $2 = 999.999ms, $3 = 999.999ms, $10 = -1m0s
-SELECT DISTINCT problem FROM (
-  SELECT CASE
-    WHEN count(valid_from) = 0 AND count(DISTINCT items_total) FILTER (WHERE items_total > 0) > 1 AND max(occurred_at) FILTER (WHERE items_total > 0) <= min(occurred_at) FILTER (WHERE items_total > 0) + $2::interval AND max(sequence_at) FILTER (WHERE items_total > 0) <= min(sequence_at) FILTER (WHERE items_total > 0) + $3::interval
-    THEN 'line_items'
-    WHEN bool_and(coalesce(discounts, 0) > items_total) FILTER (WHERE items_total > 0) THEN 'excess_discounts'
-    WHEN count(*) FILTER (WHERE items_total < 0 AND order_id IS NOT NULL AND (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0' OR id_origin IS NOT NULL)) > count(DISTINCT (items_total, occurred_at)) FILTER (WHERE items_total < 0 AND order_id IS NOT NULL AND (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0' OR id_origin IS NOT NULL)) THEN 'repeated_refunds'
-    WHEN order_id IS NULL AND count(*) FILTER (WHERE (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0' OR id_origin IS NOT NULL)) > 1 THEN 'repeated_purchases'
-    END AS problem
-  FROM (
-    SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, coalesce(e.valid_from, e.occurred_at) > $8::timestamptz AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.id, e.id_origin, coalesce(e.created_at, e.received_at) AS sequence_at, e.created_at IS NULL AS is_unstamped, e.valid_from,
+-- $8 = -1m0s, $9 = 999.999ms, $10 = 999.999ms, $14 = 5m0s
+WITH counted AS MATERIALIZED (
+  SELECT * FROM (
+    SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, coalesce(e.valid_from, e.occurred_at) > $6::timestamptz AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.id, e.id_origin, coalesce(e.created_at, e.received_at) AS sequence_at, e.created_at IS NULL AS is_unstamped, e.valid_from,
       e.items_total, e.discounts, e.currency, e.order_id, e.sender
     FROM event e JOIN (
       SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
@@ -494,10 +488,34 @@ SELECT DISTINCT problem FROM (
           FROM (SELECT * FROM assignment WHERE imported_at IS NULL OR imported_at <= '2126-01-10T00:00:00Z'::timestamptz) a
           LEFT JOIN (SELECT * FROM exposure WHERE imported_at IS NULL OR imported_at <= '2126-01-10T00:00:00Z'::timestamptz) x ON x.unit_key = a.unit_key AND x.run_id = $1
           WHERE a.run_id = $1) s) a
-      WHERE a.exposed_at IS NOT NULL AND greatest(a.exposed_at, a.assigned_at) < $6::timestamptz AND a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM (SELECT * FROM assignment_conflict WHERE imported_at IS NULL OR imported_at <= '2126-01-10T00:00:00Z'::timestamptz) c WHERE run_id = $1) AND greatest(a.exposed_at, a.assigned_at) <= $7::timestamptz) a ON a.id = e.unit_key
-    WHERE (e.type = 'purchase' OR e.type = '(moved purchase)' AND (e.valid_until > $4::timestamptz OR e.valid_until > $5::timestamptz)) AND (e.valid_from > $5::timestamptz) IS NOT TRUE AND e.received_at <= $9::timestamptz) purchase
-  WHERE NOT late AND occurred_at >= exposed + $10::interval
+      WHERE a.exposed_at IS NOT NULL AND greatest(a.exposed_at, a.assigned_at) < $4::timestamptz AND a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM (SELECT * FROM assignment_conflict WHERE imported_at IS NULL OR imported_at <= '2126-01-10T00:00:00Z'::timestamptz) c WHERE run_id = $1) AND greatest(a.exposed_at, a.assigned_at) <= $5::timestamptz) a ON a.id = e.unit_key
+    WHERE (e.type = 'purchase' OR e.type = '(moved purchase)' AND (e.valid_until > $2::timestamptz OR e.valid_until > $3::timestamptz)) AND (e.valid_from > $3::timestamptz) IS NOT TRUE AND e.received_at <= $7::timestamptz) seen
+  WHERE NOT late AND occurred_at >= exposed + $8::interval
+)
+SELECT DISTINCT problem FROM (
+  SELECT CASE
+    WHEN count(valid_from) = 0 AND count(DISTINCT items_total) FILTER (WHERE items_total > 0) > 1 AND max(occurred_at) FILTER (WHERE items_total > 0) <= min(occurred_at) FILTER (WHERE items_total > 0) + $9::interval AND max(sequence_at) FILTER (WHERE items_total > 0) <= min(sequence_at) FILTER (WHERE items_total > 0) + $10::interval
+    THEN 'line_items'
+    WHEN bool_and(coalesce(discounts, 0) > items_total) FILTER (WHERE items_total > 0) THEN 'excess_discounts'
+    WHEN count(*) FILTER (WHERE items_total < 0 AND order_id IS NOT NULL AND (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0' OR id_origin IS NOT NULL)) > count(DISTINCT (items_total, occurred_at)) FILTER (WHERE items_total < 0 AND order_id IS NOT NULL AND (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0' OR id_origin IS NOT NULL)) THEN 'repeated_refunds'
+    WHEN order_id IS NULL AND count(*) FILTER (WHERE (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0' OR id_origin IS NOT NULL)) > 1 THEN 'repeated_purchases'
+    END AS problem
+  FROM counted
   GROUP BY unit_key, order_id, CASE WHEN order_id IS NULL THEN occurred_at END, CASE WHEN order_id IS NULL THEN items_total END, coalesce(sender, 1)
+  UNION ALL
+  SELECT 'stray_totals' AS problem
+  FROM counted total JOIN (
+    SELECT *, count(*) OVER (PARTITION BY order_id) AS persons FROM (
+      SELECT e.order_id, coalesce(m.person, e.unit_key) AS person, min(e.occurred_at) AS first_at, min(e.items_total) AS lowest, max(e.items_total) AS highest
+      FROM event e TABLESAMPLE SYSTEM (least(100, 100.0 * 20000 * 8192 / greatest(1, (SELECT sum(heap_bytes)::bigint FROM event_partition)))) REPEATABLE (1) LEFT JOIN alias m ON m.unit_key = e.unit_key
+      WHERE e.type = 'purchase' AND e.order_id IS NOT NULL AND coalesce(e.sender, 1) = 1 AND e.occurred_at >= $11::timestamptz AND NOT (coalesce(e.valid_from, e.occurred_at) > $12::timestamptz) AND e.received_at <= $13::timestamptz AND e.items_total > 0 AND e.order_id IN (SELECT order_id FROM counted)
+      GROUP BY 1, 2
+    ) named
+  ) other ON other.order_id = total.order_id AND other.persons <= 2 AND other.person <> total.unit_key
+  WHERE total.items_total > 0
+  GROUP BY total.order_id, total.unit_key
+    HAVING count(DISTINCT other.person) = 1 AND min(other.first_at) >= min(total.occurred_at) - $14::interval
+    AND NOT (bool_or(total.items_total = other.lowest) AND bool_or(total.items_total = other.highest))
 ) examined WHERE problem IS NOT NULL ORDER BY 1;
 
 -- $10 = -24h0m0s, $11 = -1m0s
