@@ -55,3 +55,35 @@ func TestFilter_warnsOfConditionsThatMissValues(t *testing.T) {
 		expectText(s.t, r, "The filter of m0 tests the property prise, which no view event", `price, which is "1,200" in some view events. That is not a number`)
 	})
 }
+
+func TestFilter_warnsIfOneTreatmentLosesAPropertyMoreOften(t *testing.T) {
+	t.Parallel()
+	withMetrics := func(d *experiment.Definition) {
+		d.Metrics = nil
+		for _, name := range []string{"device", "coupon", "source"} {
+			d.Metrics = append(d.Metrics, experiment.Metric{Key: name, Kind: experiment.MetricCount, Event: "view", Filter: name + ` == "0"`})
+		}
+	}
+	runOnBothEngines(t, withMetrics, func(s *story) {
+		var events []experiment.Event
+		for treatment, percent := range map[string]int{"a": 80, "b": 40} {
+			for i, id := range s.exposeNewUnits(treatment, 300) {
+				view := newEvent(id, "view", s.now())
+				view.Properties = map[string]experiment.Value{}
+				if i%100 < percent { // The treatments lose both devices, but differ only in the use of one coupon.
+					view.Properties["device"] = experiment.StringValue(fmt.Sprint(i % 2))
+					view.Properties["coupon"] = experiment.StringValue(fmt.Sprint(max(0, 20-i%100)))
+				}
+				if i%100 < 60 {
+					view.Properties["source"] = experiment.StringValue(fmt.Sprint(i % 2))
+				}
+				events = append(events, view)
+			}
+		}
+		s.importEvents(s.t, events...)
+		got := s.readCurrentReport().DoubtfulConditions
+		if len(got) != 1 || got[0].Metric != "device" || got[0].Problem != "uneven_property" {
+			s.t.Errorf("the doubtful conditions are %+v, want only an uneven device", got)
+		}
+	})
+}

@@ -115,7 +115,7 @@ FROM (SELECT DISTINCT `+check.events.propertyOrFieldSQL(q, c.Property)+` COLLATE
 		doubt.Problem = content.SeveralCurrencies
 	case rows[0].Known < rows[0].Texts && c.Operator != eventfilter.Present:
 		var isUneven bool
-		if isUneven, err = check.lacksPropertyUnevenly(ctx, c.Property); isUneven {
+		if isUneven, err = check.lacksPropertyUnevenly(ctx, c.Filter); isUneven {
 			doubt.Problem = content.UnevenProperty
 		}
 	}

@@ -1,12 +1,14 @@
 package eventsql
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strconv"
 	"time"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/eventfilter"
 	"github.com/xpd-platform/xpd/report/internal/analysis"
 )
 
@@ -130,18 +132,35 @@ func unitCellsSQL(q *Query, s Scope) string {
 	return `SELECT a.unit_key, (` + cellSQL(q, s.strata, "a") + `)::smallint AS cell ` + fromExposedSQL(q, s)
 }
 
-// lacksPropertyUnevenly reports whether one treatment's events nearly always have a property, while another treatment's events often lack it.
-// Each unit has the same weight, because a unit's events are correlated.
-func (c filterCheck) lacksPropertyUnevenly(ctx context.Context, name string) (bool, error) {
+// lacksPropertyUnevenly reports whether a treatment seems to omit the property of a condition. An optional property such as a coupon can differ
+// between treatments by their effect. The result is therefore true only if one treatment's events nearly always have the property, or if the
+// treatment that lacks the property most often also has the fewest values that fail the condition. Each unit has the same weight, because a
+// unit's events are correlated.
+func (c filterCheck) lacksPropertyUnevenly(ctx context.Context, condition *eventfilter.Filter) (bool, error) {
 	q := c.scope.query()
-	shares, err := collectOnce[analysis.CellShare](ctx, c.scope, q, "count the units whose events lack a property", `
-SELECT treatment::smallint AS cell, count(*) AS units, round(sum(missing))::bigint AS matching
+	type counts struct {
+		Cell                    int16
+		Units, Missing, Failing int64
+	}
+	rows, err := collectOnce[counts](ctx, c.scope, q, "count the units whose events lack a property", `
+SELECT treatment::smallint AS cell, count(*) AS units, round(sum(missing))::bigint AS missing, round(sum(failing))::bigint AS failing
 FROM (
-	SELECT treatment, avg(CASE WHEN `+c.events.propertyOrFieldSQL(q, name)+` IS NULL THEN 1 ELSE 0 END) AS missing`+c.fromSQL(q)+`
-		AND (e.items_total <= 0) IS NOT TRUE
+	SELECT treatment, avg(CASE WHEN text IS NULL THEN 1 ELSE 0 END) AS missing,
+		avg(CASE WHEN text IS NOT NULL AND NOT `+eventFilter{rule: condition}.ruleSQL(q, func(string) string { return `text` })+` THEN 1 ELSE 0 END) AS failing
+	FROM (SELECT unit_key, treatment, `+c.events.propertyOrFieldSQL(q, condition.Property)+` AS text`+c.fromSQL(q)+` AND (e.items_total <= 0) IS NOT TRUE) listed
 	GROUP BY unit_key, treatment
 ) unit
 GROUP BY 1`)
+	var missing, failing []analysis.CellShare
+	for _, r := range rows {
+		missing = append(missing, analysis.CellShare{Cell: r.Cell, Units: r.Units, Matching: r.Missing})
+		failing = append(failing, analysis.CellShare{Cell: r.Cell, Units: r.Units, Matching: r.Failing})
+	}
+	if err != nil || !analysis.AreSharesUneven(missing) {
+		return false, err
+	}
 	hasNearlyAll := func(s analysis.CellShare) bool { return s.Units >= 10*max(1, s.Matching) }
-	return slices.ContainsFunc(shares, hasNearlyAll) && analysis.AreSharesUneven(shares), err
+	byShare := func(a, b analysis.CellShare) int { return cmp.Compare(a.Matching*b.Units, b.Matching*a.Units) }
+	losesAllValues := analysis.AreSharesUneven(failing) && slices.MaxFunc(missing, byShare).Cell == slices.MinFunc(failing, byShare).Cell
+	return slices.ContainsFunc(missing, hasNearlyAll) || losesAllValues, nil
 }
