@@ -128,6 +128,10 @@ WITH voided AS MATERIALIZED (SELECT (data ->> 'id')::uuid AS id, data ->> 'type'
 UPDATE event e SET type = v.type FROM voided v WHERE e.id = ANY (ARRAY(SELECT id FROM voided)) AND e.id = v.id AND v.type = '(' || e.type || ')'
 RETURNING e.id`
 
+// isSameEventSQL joins the stored event s to the row e of the subquery lost. The comparison of the units must not be able to use an index,
+// because the planner would then read all events of a unit for each of its lost events.
+const isSameEventSQL = `s.id = ANY (ARRAY(SELECT id FROM lost)) AND s.id = e.id AND s.unit_key IS NOT DISTINCT FROM e.lost_key`
+
 // addPropertiesSQL gives the stored events the properties that a lost import has added. As in an import, a stored value never changes.
 const addPropertiesSQL = `
 WITH lost AS MATERIALIZED (
@@ -135,7 +139,7 @@ WITH lost AS MATERIALIZED (
 )
 UPDATE event s SET properties = e.properties || coalesce(s.properties, '{}')
 FROM lost e
-WHERE s.id = ANY (ARRAY(SELECT id FROM lost)) AND s.id = e.id AND s.unit_key = e.lost_key AND ` + hasAddedPropertiesSQL
+WHERE ` + isSameEventSQL + ` AND ` + hasAddedPropertiesSQL
 
 // restoreArrivalsSQL gives the events that were sent again the time of their first arrival. A repeated purchase would otherwise count as
 // sent after its corrections. An event without a time of its own has got the time of the second arrival, which is replaced too.
@@ -146,7 +150,7 @@ WITH lost AS MATERIALIZED (
 )
 UPDATE event s SET received_at = e.received_at, occurred_at = CASE WHEN s.occurred_at > e.received_at THEN e.occurred_at ELSE s.occurred_at END
 FROM lost e
-WHERE s.id = ANY (ARRAY(SELECT id FROM lost)) AND s.id = e.id AND s.unit_key = e.lost_key AND ` + wasSentAgainSQL + `
+WHERE ` + isSameEventSQL + ` AND ` + wasSentAgainSQL + `
 	AND (s.type, ` + eventfields.ListSQL(eventfields.Plain(), "s.") + `) IS NOT DISTINCT FROM (e.type, ` + eventfields.ListSQL(eventfields.Plain(), "e.") + `)`
 }
 
