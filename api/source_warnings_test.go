@@ -45,7 +45,7 @@ func TestReport_warnsOfSourceProblems(t *testing.T) {
 		{"after the stop", sourcehealth.Problem{Since: time.Now().Add(time.Minute)}, false},
 	} {
 		current.Store(&[]sourcehealth.Problem{c.problem})
-		for _, path := range []string{e + "/report", e + "/report/gist", e + "/report/history", " /v1/gists"} {
+		for _, path := range []string{e + "/report", e + "/report/gist", e + "/report/history", " /v1/gists", " /v1/series?experiment=mine"} {
 			if body := o.want(200, "vic", "GET"+path, ""); strings.Contains(body, "ata may be missing") != c.isWarned {
 				t.Errorf("%s: want a warning: %t, but%s returns %.300s", c.name, c.isWarned, path, body)
 			}
