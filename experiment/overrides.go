@@ -10,7 +10,7 @@ import (
 )
 
 // Clashes returns a warning for each running or paused experiment in others that may set the same parameter for the same
-// units as e. Only one of the two values is shown, and the overridden experiment does not count the unit.
+// units as e. Only one of the two values is shown, so the overridden experiment loses the unit or is diluted.
 // Experiments in one layer are mutually exclusive, and layers in different domains are assumed to have different units.
 func (e *Experiment) Clashes(others []Experiment, layers []Layer) []string {
 	return e.ClashesOnFlags(others, layers, nil)
@@ -46,7 +46,7 @@ func (e *Experiment) ClashesOnFlags(others []Experiment, layers []Layer, flags [
 		winner, loser := flag.rankExperiments(e.Key, o.Key)
 		percent := strconv.FormatFloat(100*float64(slots)/SlotCount, 'f', -1, 64)
 		out = append(out, fmt.Sprintf("treatments: experiment %s also sets %s, for up to %s %% of the units of %s; "+
-			"these units get the value from %s, and the report of %s excludes them: put both experiments in one layer",
+			"these units get the value from %s, and the report of %s excludes them only if that happens before their exposure: put both experiments in one layer",
 			o.Key, strings.Join(names, ", "), percent, e.Key, winner, loser))
 	}
 	slices.Sort(out)

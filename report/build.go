@@ -114,6 +114,9 @@ func (r *reading) buildReport(ctx context.Context, e experiment.Experiment, isFr
 	out.GoalChange = findGoalChange(e, versions, pace.First)
 	out.KillSwitches = clipKillSwitches(listKillSwitches(versions), out, pace.First)
 	out.Withdrawals = clipWithdrawals(listWithdrawals(versions), out, pace.First)
+	if out.Interference, err = r.listInterference(ctx, e, out, pace.First); err != nil {
+		return out, err
+	}
 	if err = result.design.Evaluate(&out, result.archivedPValues); err == nil && isComplete && settings.DateRange.IsZero() {
 		out.Outlook = power.Outlook(e, out, pace)
 	}

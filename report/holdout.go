@@ -88,6 +88,9 @@ func (r *reading) buildHoldout(ctx context.Context, q content.HoldoutQuery, doma
 	if err != nil {
 		return Report{}, err
 	}
+	if out.Interference, err = r.listShipments(ctx, domains, path, out); err != nil {
+		return Report{}, err
+	}
 	blank := out
 	err = r.read(ctx, func(ctx context.Context, v eventsql.View) (err error) {
 		s, err := eventsql.NewScope(v, *e.Run, Settings{Tolerance: new(time.Duration(0))}, now).OfDomain(ctx, path, cmp.Or(q.UnitType, "user"), span)

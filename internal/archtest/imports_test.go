@@ -29,7 +29,7 @@ var dependencyOrder = []string{
 var purePackages = []string{
 	"experiment", "experiment/flags", "experiment/internal/bucketing", "experiment/internal/clientinput", "experiment/internal/impact", "experiment/internal/promotion", "experiment/wire", "failover", "failover/explain", "failover/wire", "internal/applyplan", "internal/backoff", "internal/connbudget", "internal/eventfields", "internal/finding", "internal/numbering", "internal/ownlayer", "internal/property", "internal/student", "internal/threeway", "internal/words", "notify", "pgcluster", "pipeline", "stats", "stats/figure",
 	"tuning", "tuning/activity", "tuning/checks", "tuning/internal/redundant", "tuning/queries", "simulation/oracle", "simulation/world",
-	"report/content", "report/internal/analysis", "report/internal/power", "report/internal/refresh", "report/internal/regression", "report/internal/robust", "internal/runplan", "internal/sheet", "recommend",
+	"report/content", "report/internal/analysis", "report/internal/interference", "report/internal/power", "report/internal/refresh", "report/internal/regression", "report/internal/robust", "internal/runplan", "internal/sheet", "recommend",
 	"feed/wire", "recommend/wire", "pgcluster/spec",
 }
 

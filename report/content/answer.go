@@ -79,6 +79,8 @@ func decide(r Report) (answer, winner string, standing Standing) {
 		return c.noWinnerText() + " However, the time under a kill switch may hide an effect.", "", Open
 	case len(r.Withdrawals) > 0:
 		return c.noWinnerText() + " However, the time in which a treatment was withdrawn may hide an effect.", "", Open
+	case len(r.Interference) > 0:
+		return c.noWinnerText() + " However, the time in which the groups got other values may hide an effect." + c.metric.currencyCaveat(), "", Open
 	default:
 		return c.noWinnerText() + c.metric.currencyCaveat(), "", Open
 	}

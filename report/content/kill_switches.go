@@ -45,7 +45,7 @@ func (r Report) killSwitchWarning() string {
 		"To see the effects without that time, select a date range that ends before it."
 }
 
-// dilutionWarnings describes KillSwitches and Withdrawals.
+// dilutionWarnings describes KillSwitches, Withdrawals and Interference.
 func (r Report) dilutionWarnings() (warnings []string) {
 	if len(r.KillSwitches) > 0 {
 		warnings = append(warnings, r.killSwitchWarning())
@@ -53,7 +53,7 @@ func (r Report) dilutionWarnings() (warnings []string) {
 	if len(r.Withdrawals) > 0 {
 		warnings = append(warnings, r.withdrawalWarning())
 	}
-	return warnings
+	return append(warnings, r.interferenceWarnings()...)
 }
 
 // withdrawalWarning explains how withdrawals affect the results. r must have at least one withdrawal.

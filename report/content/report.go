@@ -104,6 +104,8 @@ type Report struct {
 	KillSwitches []experiment.KillSwitchPeriod `json:"kill_switches,omitempty"` // The periods whose events count although no unit got its treatment.
 	Withdrawals  []experiment.KillSwitchPeriod `json:"withdrawals,omitempty"`   // The periods whose events count for a treatment although it was withdrawn.
 	EnrollsFrom  time.Time                     `json:"enrolls_from,omitzero"`   // The scheduled start of enrollment. Present only before that time.
+
+	Interference []Interference `json:"interference,omitempty"` // The causes for which the groups may have got other values than the report compares.
 }
 
 // AgainstBaseline repeats the comparisons of a report with another treatment in the control's role. These comparisons do not

@@ -129,6 +129,7 @@ func (r Report) problems() (out []string) {
 	addIf(r.isSwitchedOff(), "kill switch active")
 	addIf(len(r.KillSwitches) > 0 && !r.isSwitchedOff(), "diluted by a kill switch")
 	addIf(len(r.Withdrawals) > 0, "diluted by a withdrawal")
+	addIf(len(r.Interference) > 0, "groups may have got other values")
 	addIf(r.Exposed() == 0 && r.EnrollsFrom.IsZero(), "no exposures")
 	if p := r.Method.Plan; p != nil && r.StoppedAt == nil {
 		addIf(p.Look == p.Looks && p.Exposed > p.Units, "past its planned sample size")

@@ -1,0 +1,121 @@
+package report
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/report/content"
+	"github.com/xpd-platform/xpd/report/internal/interference"
+)
+
+// definitionStore is an optional interface of Past, without which reports list no interference from other definitions.
+type definitionStore interface {
+	Past
+	Domains
+	experimentLister
+	domainHistory
+
+	Layers(ctx context.Context) ([]experiment.Layer, error)
+}
+
+// listInterference returns the causes for which the units of e got other values while out counts their events. firstExposure may be nil.
+func (r *Reporter) listInterference(ctx context.Context, e experiment.Experiment, out Report, firstExposure *time.Time) (found []content.Interference, err error) {
+	if firstExposure == nil {
+		return nil, nil
+	}
+	from, until := slices.MaxFunc([]time.Time{*firstExposure, out.DateRange.From}, time.Time.Compare), out.GeneratedAt
+	for _, end := range []*time.Time{out.AsOf, &out.DateRange.To} {
+		if end != nil && !end.IsZero() && end.Before(until) {
+			until = *end
+		}
+	}
+	if out.StoppedAt != nil && out.StoppedAt.Before(until) {
+		if until = *out.StoppedAt; out.AfterStop > 0 && !e.Outcome.Keep {
+			found = []content.Interference{{Kind: content.EndedByStop, Key: e.Key, At: until.UTC()}}
+		}
+	}
+	store, ok := r.o.Past.(definitionStore)
+	if !ok || len(e.ListFlagNames()) == 0 {
+		return found, nil
+	}
+	h, err := readHistory(ctx, store, e, from)
+	if err != nil {
+		return nil, fmt.Errorf("read the other definitions that set the experiment's parameters: %w", err)
+	}
+	return append(interference.Find(e, h, from, until), found...), nil
+}
+
+// readHistory reads the definitions that can have changed a parameter of e since a time.
+func readHistory(ctx context.Context, store definitionStore, e experiment.Experiment, since time.Time) (h interference.History, err error) {
+	var others []experiment.Experiment
+	names := e.ListFlagNames()
+	if others, err = store.Experiments(ctx); err != nil {
+		return h, err
+	}
+	for _, o := range others {
+		sharesName := slices.ContainsFunc(o.ListFlagNames(), func(name string) bool { return slices.Contains(names, name) })
+		if o.Key == e.Key || o.Run == nil || !sharesName || !o.State.Live() && o.UpdatedAt.Before(since) {
+			continue
+		}
+		versions, err := store.Versions(ctx, o.Key)
+		if err != nil {
+			return h, err
+		}
+		h.Experiments = append(h.Experiments, versions)
+	}
+	if h.Layers, err = store.Layers(ctx); err != nil {
+		return h, err
+	}
+	if h.Domains, err = store.Domains(ctx); err != nil {
+		return h, err
+	}
+	keys := map[experiment.TargetKind][]string{experiment.TargetFlag: names}
+	for _, d := range h.Domains {
+		if d.UpdatedAt.After(since) {
+			keys[experiment.TargetDomain] = append(keys[experiment.TargetDomain], d.Key)
+		}
+	}
+	for _, kind := range []experiment.TargetKind{experiment.TargetFlag, experiment.TargetDomain} {
+		for _, key := range keys[kind] {
+			versions, err := store.TargetVersions(ctx, kind, key)
+			if err != nil && !errors.Is(err, experiment.ErrNotFound) { // A parameter need not be a flag.
+				return h, err
+			}
+			h.Targets = append(h.Targets, versions)
+		}
+	}
+	return h, nil
+}
+
+// listShipments returns the experiments that began to ship a treatment to a holdout during the time of its report. path starts with the holdout's domain.
+func (r *Reporter) listShipments(ctx context.Context, domains, path []experiment.Domain, out Report) (found []content.Interference, err error) {
+	store, ok := r.o.Past.(definitionStore)
+	if !ok || path[0].Withhold {
+		return nil, nil
+	}
+	experiments, err := store.Experiments(ctx)
+	if err != nil {
+		return nil, err
+	}
+	layers, err := store.Layers(ctx)
+	covered := subtreeKeys(path[0].Key, domains)
+	for _, e := range experiments {
+		isCovered := slices.ContainsFunc(layers, func(l experiment.Layer) bool {
+			return l.Key == e.Layer && slices.Contains(covered, cmp.Or(l.Domain, experiment.EveryoneDomain))
+		})
+		isControl := slices.ContainsFunc(e.Treatments, func(t experiment.Treatment) bool { return t.Control && t.Key == e.Outcome.Ship })
+		if e.Outcome.Ship == "" || e.Run == nil || !isCovered || isControl {
+			continue
+		}
+		if at := e.Run.StoppedAt; at.After(out.StartedAt) && at.Before(*cmp.Or(out.StoppedAt, &out.GeneratedAt)) {
+			found = append(found, content.Interference{Kind: content.ShippedToHoldout, Key: e.Key, At: at.UTC()})
+		}
+	}
+	slices.SortStableFunc(found, func(a, b content.Interference) int { return a.At.Compare(b.At) })
+	return found, err
+}
