@@ -155,7 +155,11 @@ func (o *fileOrder) findLaterVersion() (last orderTotal, found bool) {
 	}
 	last = findEffectiveTotal(versions)
 	isFromTable := !last.CreatedAt.IsZero() || last.ReceivedAt.Sub(last.ValidFrom) > sameBatchWithin
-	return last, isFromTable && last.ValidFrom.Sub(row.OccurredAt) >= time.Second
+	changedAt := last.ValidFrom
+	if last.unit != o.key || !last.hasSameAmount(row) { // A first version applies from the placing, but describes the order as of its stamp or its load.
+		changedAt = latestOf(changedAt, sequenceTime(storedTotal{orderTotal: last}))
+	}
+	return last, isFromTable && changedAt.Sub(row.OccurredAt) >= time.Second
 }
 
 // listTotals returns the order's totals that are not voided, before and after the rows of the batch are stored.
