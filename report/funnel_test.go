@@ -208,3 +208,26 @@ func TestReport_namesAMisspelledStepOrDenominator(t *testing.T) {
 		}
 	})
 }
+
+// In b, an order has the start of the transaction that has tracked the preceding step.
+func TestFunnel_warnsOfStepsInTheWrongOrder(t *testing.T) {
+	t.Parallel()
+	runOnBothEngines(t, withFunnel, func(s *story) {
+		expect := func(treatment string, delay time.Duration, want ...string) {
+			var events []experiment.Event
+			for _, id := range s.exposeNewUnits(treatment, 30) {
+				at := s.now().Add(2*time.Hour + 500*time.Millisecond)
+				events = append(events, newRoundsEvent(id, at, 1), purchase(id, at.Add(delay), 100, "EUR"))
+			}
+			s.advanceClock(day)
+			s.importEvents(s.t, events...)
+			if got := s.readCurrentReport().DisorderedFunnels; !slices.Equal(got, want) {
+				s.t.Errorf("with purchases %v after the step, the funnels %q are disordered, want %q", delay, got, want)
+			}
+		}
+		expect("a", time.Millisecond)
+		expect("a", -time.Hour)
+		expect("b", -time.Millisecond, s.d.Metrics[0].Key)
+		expectText(s.t, s.readCurrentReport(), "only because a step is dated a few seconds before")
+	})
+}

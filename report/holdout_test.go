@@ -156,3 +156,16 @@ func TestHoldout_takesTheTypeOfUnitOfItsExperiment(t *testing.T) {
 		t.Errorf("Holdout() = %+v, %v, want the one customer and no user", r.Treatments, err)
 	}
 }
+
+func TestHoldout_countsNoUnitForARefundOfAnOlderOrder(t *testing.T) {
+	t.Parallel()
+	runOnBothEngines(t, nil, func(s *story) {
+		testkit.Must(s.PutDomain(s.t.Context(), experiment.Domain{Key: experiment.EveryoneDomain, Holdout: 3000}, 0))(s.t)
+		s.advanceClock(time.Hour)
+		s.importEvents(s.t, newOrder("buyer", "A", s.now(), 100), newOrder("refunded", "B", s.now(), -100), newOrder("cancelled", "C", s.now(), 0))
+		s.advanceClock(time.Hour)
+		if got := testkit.Must(s.Holdout(s.t.Context(), content.HoldoutQuery{Domain: experiment.EveryoneDomain}))(s.t).Exposed(); got != 1 {
+			s.t.Errorf("the report has %d units, want only the buyer", got)
+		}
+	})
+}

@@ -4,10 +4,15 @@ import (
 	"fmt"
 	"math"
 	"math/rand/v2"
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/testkit"
+	"github.com/xpd-platform/xpd/report"
+	"github.com/xpd-platform/xpd/report/content"
 )
 
 // Each order has up to six versions with random buyers, and the stop lies among the versions. The versions arrive in a random sequence.
@@ -48,4 +53,73 @@ func TestOrders_doNotDependOnTheSequenceOfFiles(t *testing.T) {
 			}
 		}
 	})
+}
+
+// The table of orders has random corrections of totals and buyers. The log of the original purchases arrives before or after the table.
+func TestOrders_keepTheTablesCorrectionsWhenAnOlderLogArrives(t *testing.T) {
+	t.Parallel()
+	runOnBothEngines(t, func(d *experiment.Definition) { d.Metrics = salesMetrics() }, func(s *story) {
+		const orders = 100
+		buyers, random := [][]string{s.exposeNewUnits("a", orders), s.exposeNewUnits("b", orders)}, rand.New(rand.NewPCG(3, 4))
+		placed := s.now().Add(time.Hour)
+		s.advanceClock(10 * day)
+		var logs [2][]experiment.Event
+		var table []experiment.Event
+		var want [2]float64
+		for no := range orders {
+			id, when, treatment, total := fmt.Sprint("order", no), random.IntN(2), random.IntN(2), []int64{0, 20, 100, 150}[random.IntN(4)]
+			logs[when] = append(logs[when], newOrder(buyers[0][no], id, placed, 100))
+			table = append(table, changedAt(newOrder(buyers[treatment][no], id, placed, total), placed.Add(3*day)))
+			want[treatment] += float64(total)
+		}
+		var notes string
+		for _, file := range [][]experiment.Event{logs[0], table, logs[1]} {
+			notes = s.loadRows(file...)
+			s.advanceClock(time.Hour)
+		}
+		for i, result := range s.readCurrentReport().Metrics[0].Results {
+			if got := result.Value.Value * float64(result.Units); math.Abs(got-want[i]) > 0.01 {
+				s.t.Errorf("the sales of %s are %.0f, want %.0f", result.Treatment, got, want[i])
+			}
+		}
+		if !strings.Contains(notes, "the row was skipped") {
+			s.t.Errorf("the notes on the late log are %q", notes)
+		}
+	})
+}
+
+func TestOrders_warnOfAFirstVersionFromAfterTheCutoff(t *testing.T) {
+	t.Parallel()
+	runOnBothEngines(t, func(d *experiment.Definition) { d.Metrics = salesMetrics() }, func(s *story) {
+		buyer, placed := s.exposeNewUnits("a", 1)[0], s.now().Add(time.Hour)
+		s.advanceClock(10 * day)
+		expect := func(end time.Duration, want ...string) {
+			s.t.Helper()
+			s.advanceClock(time.Hour)
+			r := testkit.Must(s.ReportWith(s.t.Context(), "button", report.Settings{DateRange: content.DateRange{To: placed.Add(end)}}))(s.t)
+			if !slices.Equal(r.OrderProblems, want) {
+				s.t.Errorf("the problems until %v after the placing are %q, want %q", end, r.OrderProblems, want)
+			}
+		}
+		s.loadRows(changedAt(newOrder(buyer, "A", placed, 20), placed.Add(3*day)))
+		expect(day, "late_states")
+		expect(4 * day)
+		s.loadRows(changedAt(newOrder(buyer, "A", placed, 100), placed))
+		expect(day)
+	})
+}
+
+func TestSeries_warnsOfSplitOrdersBesideARemovedMonth(t *testing.T) {
+	t.Parallel()
+	s := newStory(t, nil)
+	buyer := s.exposeNewUnits("a", 1)[0]
+	s.importEvents(t, newOrder(buyer, "A", s.now(), 100))
+	s.moveToState(experiment.StateStopped)
+	s.advanceClock(35 * day)
+	s.importEvents(t, newOrder(buyer, "A", s.now(), 80))
+	s.moveEventsOut()
+	series := testkit.Must(s.Series(t.Context(), content.SeriesQuery{From: "2025-06-01", To: "2025-08-01"}))(t)
+	if text := strings.Join(series.Problems, "\n"); !strings.Contains(text, "is incomplete") || !strings.Contains(text, "may count as new orders") {
+		t.Errorf("the problems are %q", text)
+	}
 }

@@ -126,14 +126,15 @@ func (b seriesBuilder) removedEventProblems(ctx context.Context, from, to time.T
 	if err != nil {
 		return nil, err
 	}
+	var problems []string
 	if missing := all.Within(from, to); len(missing) > 0 {
-		return []string{"the series is incomplete: " + missing.Summarize().Describe()}, nil
+		problems = []string{"the series is incomplete: " + missing.Summarize().Describe()}
 	}
 	split, err := all.FindSplitOrders(ctx, b.scope, from, to)
-	if split == nil {
-		return nil, err
+	if split != nil {
+		problems = append(problems, split.Describe())
 	}
-	return []string{split.Describe()}, nil
+	return problems, err
 }
 
 // points returns a point for every period and treatment, filled from the rows. Periods without rows have zeros.

@@ -53,6 +53,7 @@ const (
 	RepeatedRefunds   = "repeated_refunds"   // the API has received equal refunds of an order with one timestamp
 	RepeatedPurchases = "repeated_purchases" // the API has received equal purchases without an order ID with one timestamp
 	StrayTotals       = "stray_totals"       // an order's ID has another total under another user's ID
+	LateStates        = "late_states"        // an order's first version describes the order as it was after the end of the report
 )
 
 // orderWarnings describes StrayRefunds and OrderProblems.
@@ -70,6 +71,8 @@ func (r Report) orderWarnings() (out []string) {
 			"event ID, void the copy, and keep the ID in retries.",
 		RepeatedPurchases: "Some users have equal purchases with one timestamp and without an order ID, which all count. If a purchase was sent twice, " +
 			"void the copy. Give purchases an order ID, so that each order counts once.",
+		LateStates: "Some orders count as they were after the end of this report, because xpd first received them in that state. Later corrections and " +
+			"cancellations can therefore be included. To exclude them, import the orders' earlier versions with --changed-at-column.",
 		StrayTotals: "Some order IDs have another total under a second user's ID, and that total does not correct the order. If the total is a correction, " +
 			"merge the two IDs, or void the event and send it with the order's buyer. If the orders are separate, give their IDs different prefixes.",
 	}

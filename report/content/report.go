@@ -39,7 +39,7 @@ type Report struct {
 	LookalikeIDs *LookalikeIDs `json:"lookalike_ids,omitempty"`
 	// The number of orders with a refund or a cancellation that is ignored, because that event names another user than the order.
 	StrayRefunds int64 `json:"stray_refunds,omitempty"`
-	// The problems in a sample of the orders: line_items, excess_discounts, repeated_refunds, repeated_purchases and stray_totals.
+	// The problems in a sample of the orders: line_items, excess_discounts, repeated_refunds, repeated_purchases, stray_totals and late_states.
 	OrderProblems []string `json:"order_problems,omitempty"`
 	// The event types of which over a quarter of the counted events precede the exposure.
 	EarlyEvents []string `json:"early_events,omitempty"`
@@ -47,6 +47,8 @@ type Report struct {
 	RetriedFunnels []string `json:"retried_funnels,omitempty"`
 	// The keys of the funnels whose first step often precedes the exposure, and so does not count.
 	EarlyFunnels []string `json:"early_funnels,omitempty"`
+	// The keys of the funnels that many units fail only because a step is dated a few seconds before the preceding step.
+	DisorderedFunnels []string `json:"disordered_funnels,omitempty"`
 	// The event types that precede the exposure by up to a day more often in one treatment.
 	UnevenTiming []string `json:"uneven_timing,omitempty"`
 	// The run is an imported past experiment, and many of its counted events are from long after its last exposure.

@@ -12,6 +12,9 @@ func (r Report) recordingCaveat(m Metric) string {
 	if r.UnevenMerges || m.UnevenValues || lacksProperty || slices.Contains(r.UnevenTiming, m.Event) || slices.Contains(r.RetriedFunnels, m.Metric) {
 		return " However, the treatments also differ in which of their events count, so read the warnings before you decide."
 	}
+	if slices.Contains(r.DisorderedFunnels, m.Metric) {
+		return " However, the funnel misses many steps because of their timestamps, so read the warnings before you decide."
+	}
 	return ""
 }
 
@@ -31,6 +34,10 @@ func (r Report) scopeWarnings() (warnings []string) {
 	for _, key := range r.EarlyFunnels {
 		warnings = append(warnings, "Many units took the first step of the funnel "+key+" shortly before their exposure, so the funnel counts them only if they repeat "+
 			"that step. Start the funnel with a step that follows the exposure.")
+	}
+	for _, key := range r.DisorderedFunnels {
+		warnings = append(warnings, "Many units drop out of the funnel "+key+" only because a step is dated a few seconds before the preceding step. Check the clocks "+
+			"of the senders. In SQL, now() is the start of the transaction, so give xpd.track the argument occurred_at => now() if an order's time is now().")
 	}
 	for _, key := range r.RetriedFunnels {
 		warnings = append(warnings, "Some units complete the funnel "+key+" only in a later attempt, and their share depends on the treatment. These units do not count, "+

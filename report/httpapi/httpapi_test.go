@@ -154,7 +154,7 @@ func send(t *testing.T, req *http.Request, accept ...string) *httptest.ResponseR
 	full.MissingHistory, full.OtherUnitTypes, full.Method.IsAdjusted, full.Method.TunedUnits = &missing, []content.OtherUnitType{{}}, true, 5000
 	full.SuspectedDuplicates = []content.SuspectedDuplicates{{Events: 1, OtherBuyer: 1, Undiscounted: 1, Overruled: 1, Refunded: 1}}
 	full.SourceWarnings, full.OrderProblems, full.EarlyEvents, full.RetriedFunnels = []string{"w"}, []string{"p"}, []string{"e"}, []string{"f"}
-	full.Interference = []content.Interference{{Parameter: "p"}}
+	full.Interference, full.DisorderedFunnels = []content.Interference{{Parameter: "p"}}, []string{"f"}
 	full.UnevenMerges, full.WindowsWithoutData = true, []string{"m"}
 	full.UnevenTiming, full.CountsPastItsEnd, full.EarlyFunnels = []string{"e"}, true, []string{"f"}
 	full.LookalikeIDs, full.StrayRefunds, full.SRM.EarlierDay = &content.LookalikeIDs{}, 1, "2026-01-31"

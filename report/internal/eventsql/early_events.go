@@ -3,6 +3,8 @@ package eventsql
 import (
 	"context"
 	"slices"
+	"strconv"
+	"time"
 
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/report/content"
@@ -64,4 +66,47 @@ func (s Scope) FindEarlyFunnels(ctx context.Context, e experiment.Experiment) (k
 		}
 	}
 	return keys, nil
+}
+
+// FindDisorderedFunnels returns the keys of the funnels that many units fail only because a step is dated shortly before the preceding step.
+// Two clocks can cause that, and so can a transaction that dates an order by its start.
+func (s Scope) FindDisorderedFunnels(ctx context.Context, e experiment.Experiment) (keys []string, err error) {
+	s.breakdown, s.segment = nil, 0
+	for _, m := range analysis.MetricsOf(e) {
+		if !m.Kind.Traits().Steps {
+			continue
+		}
+		exposed, err := s.countExposed(ctx)
+		if err != nil {
+			return nil, err
+		}
+		if found, err := s.sample(exposed, filterCheckUnits).hasDisorderedSteps(ctx, m); err != nil {
+			return nil, err
+		} else if found {
+			keys = append(keys, m.Key)
+		}
+	}
+	return keys, nil
+}
+
+// hasDisorderedSteps reports whether a step of m loses at least ten units in that way, and at least one for every ten units that reach the step.
+func (s Scope) hasDisorderedSteps(ctx context.Context, m experiment.Metric) (bool, error) {
+	const within, minUnits, oneIn = 10 * time.Second, 10, 10
+	m.Window = nil
+	steps := analysis.StepsOf(m)
+	for i := 1; i < len(steps); i++ {
+		if slices.Contains(steps[:i], steps[i]) { // An earlier step has used such an event.
+			continue
+		}
+		q, previous := s.query(), strconv.Itoa(i)
+		row, err := collectOne[struct{ Lost, Reached int64 }](ctx, q, "look for a funnel's steps in the wrong order", `
+SELECT count(DISTINCT early.unit_key) AS lost, count(DISTINCT CASE WHEN unit.step > `+previous+` THEN unit.unit_key END) AS reached
+FROM (SELECT unit_key, max(step) AS step, max(entered) AS entered FROM (`+stepsSQL(q, s, m)+`) taken GROUP BY unit_key) unit
+LEFT JOIN (`+stepEventsSQL(q, s, s.stepFilter(m, i))+`) early
+	ON early.unit_key = unit.unit_key AND unit.step = `+previous+` AND early.occurred_at >= unit.entered + `+q.Arg(-within, "interval"))
+		if err != nil || row.Lost >= max(minUnits, row.Reached/oneIn) {
+			return err == nil, err
+		}
+	}
+	return false, nil
 }

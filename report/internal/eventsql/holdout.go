@@ -58,7 +58,7 @@ func domainGroupsSQL(path []experiment.Domain, unitType string) string {
 	return `SELECT u.key, ` + group + ` AS treatment FROM unit u WHERE ` + strings.Join(conditions, ` AND `)
 }
 
-// assignedSQL selects the domain's units that had an event in the span. The exposure is the unit's first event in the span. A merged
+// assignedSQL selects the domain's units that had an event in the span, other than a refund or a cancellation. The exposure is the first such event. A merged
 // identity is bucketed by its canonical ID. The condition on $1 exists because every Query passes a run ID.
 func (d domainUnits) assignedSQL(q *Query) string {
 	return `
@@ -68,6 +68,7 @@ func (d domainUnits) assignedSQL(q *Query) string {
 			FROM event e
 			LEFT JOIN alias m ON m.unit_key = e.unit_key
 			WHERE e.type NOT LIKE '(%' AND e.occurred_at >= ` + q.timeSQL(d.span.From) + ` AND e.occurred_at < ` + q.timeSQL(d.span.To) + `
+				AND (e.items_total <= 0) IS NOT TRUE
 			GROUP BY 1
 		) seen
 		JOIN ` + d.groups + ` u ON u.key = seen.unit_key

@@ -77,6 +77,16 @@ func strayTotalsSQL(q *Query, s Scope, since time.Time) string {
 		AND NOT (bool_or(total.items_total = other.lowest) AND bool_or(total.items_total = other.highest))`
 }
 
+// isLateStateSQL is true for an order's first version, which applies from the placing, if the version describes the order as of a time after the
+// cutoff. A query's version dates from its load, and may be up to a day late, as with a nightly feed.
+func isLateStateSQL(q *Query, s Scope) string {
+	if !s.hasCutoff() {
+		return `false`
+	}
+	describedAt := `sequence_at - CASE WHEN is_unstamped THEN ` + q.Arg(24*time.Hour, "interval") + ` ELSE ` + q.Arg(experiment.ClockSkew, "interval") + ` END`
+	return `valid_from = occurred_at AND ` + isAfterCutoffSQL(q, s, describedAt)
+}
+
 // FindOrderProblems examines the purchases of a sample of the units, and other units' totals of the same orders since a time. Its results are the values of
 // content.Report.OrderProblems.
 func (s Scope) FindOrderProblems(ctx context.Context, e experiment.Experiment, since time.Time) (problems []string, err error) {
@@ -101,6 +111,7 @@ WITH counted AS MATERIALIZED (
 )
 SELECT DISTINCT problem FROM (
 	SELECT CASE
+		WHEN bool_or(`+isLateStateSQL(q, s)+`) THEN '`+content.LateStates+`'
 		WHEN count(valid_from) = 0 AND count(DISTINCT items_total) FILTER (WHERE items_total > 0) > 1 AND `+isTogether(`occurred_at`)+` AND `+isTogether(`sequence_at`)+`
 			THEN '`+content.LineItems+`'
 		WHEN bool_and(coalesce(discounts, 0) > items_total) FILTER (WHERE items_total > 0) THEN '`+content.ExcessDiscounts+`'

@@ -22,6 +22,7 @@ type Uncounted struct {
 	EarlyEvents         []string                      `json:"early_events,omitempty"`
 	RetriedFunnels      []string                      `json:"retried_funnels,omitempty"`
 	EarlyFunnels        []string                      `json:"early_funnels,omitempty"`
+	DisorderedFunnels   []string                      `json:"disordered_funnels,omitempty"`
 	UnevenTiming        []string                      `json:"uneven_timing,omitempty"`
 	CountsPastItsEnd    bool                          `json:"counts_past_its_end,omitempty"`
 	UnevenMerges        bool                          `json:"uneven_merges,omitempty"`
@@ -45,6 +46,7 @@ func (s Scope) FindUncounted(ctx context.Context, e experiment.Experiment, first
 		func() { u.UnevenTiming, err = s.FindUnevenTiming(ctx, e) },
 		func() { u.CountsPastItsEnd, err = s.CountsPastItsEnd(ctx, e) },
 		func() { u.EarlyFunnels, err = s.FindEarlyFunnels(ctx, e) },
+		func() { u.DisorderedFunnels, err = s.FindDisorderedFunnels(ctx, e) },
 		func() { u.UnevenMerges, err = s.HasUnevenMerges(ctx, e) },
 		func() { u.WindowsWithoutData, err = s.FindWindowsWithoutData(ctx, e) },
 		func() { u.OtherUnitTypes, err = s.FindOtherUnitTypes(ctx, e, firstExposure) },
@@ -65,5 +67,5 @@ func (u Uncounted) CopyTo(r *content.Report) {
 	r.LateHistory, r.IgnoredCorrections, r.DoubtfulConditions, r.OtherUnitTypes = u.LateHistory, u.IgnoredCorrections, u.DoubtfulConditions, u.OtherUnitTypes
 	r.SuspectedDuplicates, r.StrayRefunds, r.OrderProblems, r.RetriedFunnels = u.SuspectedDuplicates, u.StrayRefunds, u.OrderProblems, u.RetriedFunnels
 	r.LookalikeIDs, r.EarlyEvents, r.UnevenMerges, r.WindowsWithoutData = u.LookalikeIDs, u.EarlyEvents, u.UnevenMerges, u.WindowsWithoutData
-	r.UnevenTiming, r.CountsPastItsEnd, r.EarlyFunnels = u.UnevenTiming, u.CountsPastItsEnd, u.EarlyFunnels
+	r.UnevenTiming, r.CountsPastItsEnd, r.EarlyFunnels, r.DisorderedFunnels = u.UnevenTiming, u.CountsPastItsEnd, u.EarlyFunnels, u.DisorderedFunnels
 }

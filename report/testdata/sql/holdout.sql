@@ -10,6 +10,7 @@ FROM (SELECT p.*, coalesce(m.unit_key, p.unit_key) AS id FROM (
       FROM event e
       LEFT JOIN alias m ON m.unit_key = e.unit_key
       WHERE e.type NOT LIKE '(%' AND e.occurred_at >= '2026-01-01T00:00:00Z'::timestamptz AND e.occurred_at < '2026-02-01T00:00:00Z'::timestamptz
+        AND (e.items_total <= 0) IS NOT TRUE
       GROUP BY 1
     ) seen
     JOIN (SELECT u.key, CASE WHEN sha256('salt'::bytea || int4send(octet_length(u.id)) || convert_to(u.id, 'UTF8')) < '\x199999999999999a'::bytea THEN 0 ELSE 1 END::smallint AS treatment FROM unit u WHERE u.type = 'user' AND u.key NOT IN (SELECT coalesce(m.person, f.unit_key) FROM forced f LEFT JOIN alias m USING (unit_key)) AND (sha256('salt'::bytea || int4send(octet_length(u.id)) || convert_to(u.id, 'UTF8')) >= '\x0000000000000000'::bytea AND sha256('salt'::bytea || int4send(octet_length(u.id)) || convert_to(u.id, 'UTF8')) < '\x8000000000000000'::bytea) AND sha256('salt'::bytea || int4send(octet_length(u.id)) || convert_to(u.id, 'UTF8')) >= '\x0000000000000000'::bytea AND (sha256('salt'::bytea || int4send(octet_length(u.id)) || convert_to(u.id, 'UTF8')) >= '\x0000000000000000'::bytea AND sha256('salt'::bytea || int4send(octet_length(u.id)) || convert_to(u.id, 'UTF8')) < '\x8000000000000000'::bytea) AND sha256('salt'::bytea || int4send(octet_length(u.id)) || convert_to(u.id, 'UTF8')) >= '\x0000000000000000'::bytea) u ON u.key = seen.unit_key
@@ -33,6 +34,7 @@ FROM (SELECT *, NOT excluded AND ($3::boolean OR NOT conflicting) AS counts FROM
         FROM event e
         LEFT JOIN alias m ON m.unit_key = e.unit_key
         WHERE e.type NOT LIKE '(%' AND e.occurred_at >= '2026-01-01T00:00:00Z'::timestamptz AND e.occurred_at < '2026-02-01T00:00:00Z'::timestamptz
+          AND (e.items_total <= 0) IS NOT TRUE
         GROUP BY 1
       ) seen
       JOIN (SELECT u.key, CASE WHEN sha256('salt'::bytea || int4send(octet_length(u.id)) || convert_to(u.id, 'UTF8')) < '\x199999999999999a'::bytea THEN 0 ELSE 1 END::smallint AS treatment FROM unit u WHERE u.type = 'user' AND u.key NOT IN (SELECT coalesce(m.person, f.unit_key) FROM forced f LEFT JOIN alias m USING (unit_key)) AND (sha256('salt'::bytea || int4send(octet_length(u.id)) || convert_to(u.id, 'UTF8')) >= '\x0000000000000000'::bytea AND sha256('salt'::bytea || int4send(octet_length(u.id)) || convert_to(u.id, 'UTF8')) < '\x8000000000000000'::bytea) AND sha256('salt'::bytea || int4send(octet_length(u.id)) || convert_to(u.id, 'UTF8')) >= '\x0000000000000000'::bytea AND (sha256('salt'::bytea || int4send(octet_length(u.id)) || convert_to(u.id, 'UTF8')) >= '\x0000000000000000'::bytea AND sha256('salt'::bytea || int4send(octet_length(u.id)) || convert_to(u.id, 'UTF8')) < '\x8000000000000000'::bytea) AND sha256('salt'::bytea || int4send(octet_length(u.id)) || convert_to(u.id, 'UTF8')) >= '\x0000000000000000'::bytea) u ON u.key = seen.unit_key
@@ -84,6 +86,7 @@ FROM (
                         FROM event e
                         LEFT JOIN alias m ON m.unit_key = e.unit_key
                         WHERE e.type NOT LIKE '(%' AND e.occurred_at >= '2026-01-01T00:00:00Z'::timestamptz AND e.occurred_at < '2026-02-01T00:00:00Z'::timestamptz
+                          AND (e.items_total <= 0) IS NOT TRUE
                         GROUP BY 1
                       ) seen
                       JOIN (SELECT u.key, CASE WHEN sha256('salt'::bytea || int4send(octet_length(u.id)) || convert_to(u.id, 'UTF8')) < '\x199999999999999a'::bytea THEN 0 ELSE 1 END::smallint AS treatment FROM unit u WHERE u.type = 'user' AND u.key NOT IN (SELECT coalesce(m.person, f.unit_key) FROM forced f LEFT JOIN alias m USING (unit_key)) AND (sha256('salt'::bytea || int4send(octet_length(u.id)) || convert_to(u.id, 'UTF8')) >= '\x0000000000000000'::bytea AND sha256('salt'::bytea || int4send(octet_length(u.id)) || convert_to(u.id, 'UTF8')) < '\x8000000000000000'::bytea) AND sha256('salt'::bytea || int4send(octet_length(u.id)) || convert_to(u.id, 'UTF8')) >= '\x0000000000000000'::bytea AND (sha256('salt'::bytea || int4send(octet_length(u.id)) || convert_to(u.id, 'UTF8')) >= '\x0000000000000000'::bytea AND sha256('salt'::bytea || int4send(octet_length(u.id)) || convert_to(u.id, 'UTF8')) < '\x8000000000000000'::bytea) AND sha256('salt'::bytea || int4send(octet_length(u.id)) || convert_to(u.id, 'UTF8')) >= '\x0000000000000000'::bytea) u ON u.key = seen.unit_key
@@ -108,6 +111,7 @@ SELECT count(*) AS units, count(*) FILTER (WHERE has_converted) AS converted FRO
         FROM event e
         LEFT JOIN alias m ON m.unit_key = e.unit_key
         WHERE e.type NOT LIKE '(%' AND e.occurred_at >= '2026-01-01T00:00:00Z'::timestamptz AND e.occurred_at < '2026-02-01T00:00:00Z'::timestamptz
+          AND (e.items_total <= 0) IS NOT TRUE
         GROUP BY 1
       ) seen
       JOIN (SELECT u.key, CASE WHEN sha256('salt'::bytea || int4send(octet_length(u.id)) || convert_to(u.id, 'UTF8')) < '\x199999999999999a'::bytea THEN 0 ELSE 1 END::smallint AS treatment FROM unit u WHERE u.type = 'user' AND u.key NOT IN (SELECT coalesce(m.person, f.unit_key) FROM forced f LEFT JOIN alias m USING (unit_key)) AND (sha256('salt'::bytea || int4send(octet_length(u.id)) || convert_to(u.id, 'UTF8')) >= '\x0000000000000000'::bytea AND sha256('salt'::bytea || int4send(octet_length(u.id)) || convert_to(u.id, 'UTF8')) < '\x8000000000000000'::bytea) AND sha256('salt'::bytea || int4send(octet_length(u.id)) || convert_to(u.id, 'UTF8')) >= '\x0000000000000000'::bytea AND (sha256('salt'::bytea || int4send(octet_length(u.id)) || convert_to(u.id, 'UTF8')) >= '\x0000000000000000'::bytea AND sha256('salt'::bytea || int4send(octet_length(u.id)) || convert_to(u.id, 'UTF8')) < '\x8000000000000000'::bytea) AND sha256('salt'::bytea || int4send(octet_length(u.id)) || convert_to(u.id, 'UTF8')) >= '\x0000000000000000'::bytea) u ON u.key = seen.unit_key
@@ -126,6 +130,7 @@ SELECT count(*) AS units FROM (
     FROM event e
     LEFT JOIN alias m ON m.unit_key = e.unit_key
     WHERE e.type NOT LIKE '(%' AND e.occurred_at >= '2026-01-01T00:00:00Z'::timestamptz AND e.occurred_at < '2026-02-01T00:00:00Z'::timestamptz
+      AND (e.items_total <= 0) IS NOT TRUE
     GROUP BY 1
   ) seen
   JOIN (SELECT u.key, CASE WHEN sha256('salt'::bytea || int4send(octet_length(u.id)) || convert_to(u.id, 'UTF8')) < '\x199999999999999a'::bytea THEN 0 ELSE 1 END::smallint AS treatment FROM unit u WHERE u.type = 'user' AND u.key NOT IN (SELECT coalesce(m.person, f.unit_key) FROM forced f LEFT JOIN alias m USING (unit_key)) AND (sha256('salt'::bytea || int4send(octet_length(u.id)) || convert_to(u.id, 'UTF8')) >= '\x0000000000000000'::bytea AND sha256('salt'::bytea || int4send(octet_length(u.id)) || convert_to(u.id, 'UTF8')) < '\x8000000000000000'::bytea) AND sha256('salt'::bytea || int4send(octet_length(u.id)) || convert_to(u.id, 'UTF8')) >= '\x0000000000000000'::bytea AND (sha256('salt'::bytea || int4send(octet_length(u.id)) || convert_to(u.id, 'UTF8')) >= '\x0000000000000000'::bytea AND sha256('salt'::bytea || int4send(octet_length(u.id)) || convert_to(u.id, 'UTF8')) < '\x8000000000000000'::bytea) AND sha256('salt'::bytea || int4send(octet_length(u.id)) || convert_to(u.id, 'UTF8')) >= '\x0000000000000000'::bytea) u ON u.key = seen.unit_key
@@ -146,6 +151,7 @@ FROM (SELECT DISTINCT (CASE WHEN e.properties ->> $4::text IS NOT NULL THEN (CAS
             FROM event e
             LEFT JOIN alias m ON m.unit_key = e.unit_key
             WHERE e.type NOT LIKE '(%' AND e.occurred_at >= '2026-01-01T00:00:00Z'::timestamptz AND e.occurred_at < '2026-02-01T00:00:00Z'::timestamptz
+              AND (e.items_total <= 0) IS NOT TRUE
             GROUP BY 1
           ) seen
           JOIN (SELECT u.key, CASE WHEN sha256('salt'::bytea || int4send(octet_length(u.id)) || convert_to(u.id, 'UTF8')) < '\x199999999999999a'::bytea THEN 0 ELSE 1 END::smallint AS treatment FROM unit u WHERE u.type = 'user' AND u.key NOT IN (SELECT coalesce(m.person, f.unit_key) FROM forced f LEFT JOIN alias m USING (unit_key)) AND (sha256('salt'::bytea || int4send(octet_length(u.id)) || convert_to(u.id, 'UTF8')) >= '\x0000000000000000'::bytea AND sha256('salt'::bytea || int4send(octet_length(u.id)) || convert_to(u.id, 'UTF8')) < '\x8000000000000000'::bytea) AND sha256('salt'::bytea || int4send(octet_length(u.id)) || convert_to(u.id, 'UTF8')) >= '\x0000000000000000'::bytea AND (sha256('salt'::bytea || int4send(octet_length(u.id)) || convert_to(u.id, 'UTF8')) >= '\x0000000000000000'::bytea AND sha256('salt'::bytea || int4send(octet_length(u.id)) || convert_to(u.id, 'UTF8')) < '\x8000000000000000'::bytea) AND sha256('salt'::bytea || int4send(octet_length(u.id)) || convert_to(u.id, 'UTF8')) >= '\x0000000000000000'::bytea) u ON u.key = seen.unit_key

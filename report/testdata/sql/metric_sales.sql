@@ -365,6 +365,7 @@ WITH counted AS MATERIALIZED (
 )
 SELECT DISTINCT problem FROM (
   SELECT CASE
+    WHEN bool_or(false) THEN 'late_states'
     WHEN count(valid_from) = 0 AND count(DISTINCT items_total) FILTER (WHERE items_total > 0) > 1 AND max(occurred_at) FILTER (WHERE items_total > 0) <= min(occurred_at) FILTER (WHERE items_total > 0) + $3::interval AND max(sequence_at) FILTER (WHERE items_total > 0) <= min(sequence_at) FILTER (WHERE items_total > 0) + $4::interval
     THEN 'line_items'
     WHEN bool_and(coalesce(discounts, 0) > items_total) FILTER (WHERE items_total > 0) THEN 'excess_discounts'

@@ -475,7 +475,7 @@ SELECT count(*) AS orders FROM (
       OR bool_or(total.items_total > 0 AND refund.person <> total.unit_key AND NOT is_refund AND refund.placed_at IS NULL) AND NOT bool_or(total.items_total = 0))
 ) refunded;
 
--- $8 = -1m0s, $9 = 999.999ms, $10 = 999.999ms, $14 = 5m0s
+-- $8 = -1m0s, $9 = 24h0m0s, $10 = 5m0s, $12 = 999.999ms, $13 = 999.999ms, $17 = 5m0s
 WITH counted AS MATERIALIZED (
   SELECT * FROM (
     SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, coalesce(e.valid_from, e.occurred_at) > $6::timestamptz AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.id, e.id_origin, coalesce(e.created_at, e.received_at) AS sequence_at, e.created_at IS NULL AS is_unstamped, e.valid_from,
@@ -494,7 +494,8 @@ WITH counted AS MATERIALIZED (
 )
 SELECT DISTINCT problem FROM (
   SELECT CASE
-    WHEN count(valid_from) = 0 AND count(DISTINCT items_total) FILTER (WHERE items_total > 0) > 1 AND max(occurred_at) FILTER (WHERE items_total > 0) <= min(occurred_at) FILTER (WHERE items_total > 0) + $9::interval AND max(sequence_at) FILTER (WHERE items_total > 0) <= min(sequence_at) FILTER (WHERE items_total > 0) + $10::interval
+    WHEN bool_or(valid_from = occurred_at AND sequence_at - CASE WHEN is_unstamped THEN $9::interval ELSE $10::interval END > $11::timestamptz) THEN 'late_states'
+    WHEN count(valid_from) = 0 AND count(DISTINCT items_total) FILTER (WHERE items_total > 0) > 1 AND max(occurred_at) FILTER (WHERE items_total > 0) <= min(occurred_at) FILTER (WHERE items_total > 0) + $12::interval AND max(sequence_at) FILTER (WHERE items_total > 0) <= min(sequence_at) FILTER (WHERE items_total > 0) + $13::interval
     THEN 'line_items'
     WHEN bool_and(coalesce(discounts, 0) > items_total) FILTER (WHERE items_total > 0) THEN 'excess_discounts'
     WHEN count(*) FILTER (WHERE items_total < 0 AND order_id IS NOT NULL AND (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0' OR id_origin IS NOT NULL)) > count(DISTINCT (items_total, occurred_at)) FILTER (WHERE items_total < 0 AND order_id IS NOT NULL AND (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0' OR id_origin IS NOT NULL)) THEN 'repeated_refunds'
@@ -508,13 +509,13 @@ SELECT DISTINCT problem FROM (
     SELECT *, count(*) OVER (PARTITION BY order_id) AS persons FROM (
       SELECT e.order_id, coalesce(m.person, e.unit_key) AS person, min(e.occurred_at) AS first_at, min(e.items_total) AS lowest, max(e.items_total) AS highest
       FROM event e TABLESAMPLE SYSTEM (least(100, 100.0 * 20000 * 8192 / greatest(1, (SELECT sum(heap_bytes)::bigint FROM event_partition)))) REPEATABLE (1) LEFT JOIN alias m ON m.unit_key = e.unit_key
-      WHERE e.type = 'purchase' AND e.order_id IS NOT NULL AND coalesce(e.sender, 1) = 1 AND e.occurred_at >= $11::timestamptz AND NOT (coalesce(e.valid_from, e.occurred_at) > $12::timestamptz) AND e.received_at <= $13::timestamptz AND e.items_total > 0 AND e.order_id IN (SELECT order_id FROM counted)
+      WHERE e.type = 'purchase' AND e.order_id IS NOT NULL AND coalesce(e.sender, 1) = 1 AND e.occurred_at >= $14::timestamptz AND NOT (coalesce(e.valid_from, e.occurred_at) > $15::timestamptz) AND e.received_at <= $16::timestamptz AND e.items_total > 0 AND e.order_id IN (SELECT order_id FROM counted)
       GROUP BY 1, 2
     ) named
   ) other ON other.order_id = total.order_id AND other.persons <= 2 AND other.person <> total.unit_key
   WHERE total.items_total > 0
   GROUP BY total.order_id, total.unit_key
-    HAVING count(DISTINCT other.person) = 1 AND min(other.first_at) >= min(total.occurred_at) - $14::interval
+    HAVING count(DISTINCT other.person) = 1 AND min(other.first_at) >= min(total.occurred_at) - $17::interval
     AND NOT (bool_or(total.items_total = other.lowest) AND bool_or(total.items_total = other.highest))
 ) examined WHERE problem IS NOT NULL ORDER BY 1;
 
