@@ -366,3 +366,19 @@ func TestBreakdown_warnsIfManyBuyersHaveALateValue(t *testing.T) {
 		expectText(s.t, testkit.Must(s.ReportWith(s.t.Context(), "button", content.Settings{By: "payment"}))(s.t), "for 50 % of the units that have converted")
 	})
 }
+
+// Nothing was paid, so the amount that was paid cannot tell a partial return from a full return.
+func TestReport_keepsAVoucherOrderAfterAPartialReturn(t *testing.T) {
+	t.Parallel()
+	runOnBothEngines(t, nil, func(s *story) {
+		for treatment, returned := range map[string]int64{"a": 10, "b": 100} {
+			buyer := s.exposeNewUnits(treatment, 1)[0]
+			order, refund := newOrder(buyer, treatment, s.now().Add(time.Minute), 100), newOrder(buyer, treatment, s.now().Add(time.Hour), -returned)
+			order.Discounts, refund.Discounts = new(int64(100)), new(-returned)
+			s.advanceClock(2 * time.Hour)
+			s.importEvents(s.t, order, refund)
+		}
+		s.advanceClock(time.Hour)
+		s.expectReport("1/1 0/1")
+	})
+}

@@ -38,7 +38,8 @@ func (o Order) resolve(version Version, scope Scope) []Event {
 			foreign = append(foreign, refund)
 		}
 	}
-	if hasRefunds := net.Total < version.Total; hasRefunds && (net.Total <= 0 || net.Total-net.Discounts <= 0) {
+	isRepaid := version.Total > version.Discounts && net.Total-net.Discounts <= 0
+	if hasRefunds := net.Total < version.Total; hasRefunds && (net.Total <= 0 || isRepaid) {
 		return nil
 	}
 	return append([]Event{net}, foreign...)

@@ -176,7 +176,8 @@ func rankOrderEventsSQL(q *Query, s Scope, purchases string) string {
 		) timed`
 	// A single total of 0 is a free order. Refunds of a cancelled order are not subtracted, because its total is already zero.
 	isCancelled := `items_total = 0 AND (purchases > 1 OR ` + isVersionSQL() + `)`
-	isRefunded := `refunds + items_total <= greatest(0, refunded_discounts + coalesce(discounts, 0)) AND refunds < 0`
+	isRefunded := `refunds < 0 AND (refunds + items_total <= 0
+		OR items_total > coalesce(discounts, 0) AND refunds + items_total <= refunded_discounts + coalesce(discounts, 0))`
 	return `
 		SELECT *, items_total < 0 AND NOT overruled AND bool_or(stands AND items_total = 0) OVER whole IS NOT TRUE AS comes_off,
 			bool_or(stands AND (` + isCancelled + ` OR ` + isRefunded + `)) OVER whole IS TRUE AS is_void

@@ -212,7 +212,8 @@ FROM (
 	SELECT person, cell, part, exposed, changed_late, beyond, named, placed, stray, standing, amounts[standing] = 0 AS zero,
 		arraySum(arrayFilter((a, o, k) -> a < 0 AND NOT o AND k = standing_code, amounts, overs, codes)) AS refunds,
 		arraySum(arrayFilter((d, a, o, k) -> a < 0 AND NOT o AND k = standing_code, offs, amounts, overs, codes)) AS refunded_off,
-		totals > 0 AND (zero AND (purchases > 1 OR versions[standing]) OR refunds < 0 AND refunds + amounts[standing] <= greatest(0, refunded_off + offs[standing])) AS void,
+		totals > 0 AND (zero AND (purchases > 1 OR versions[standing]) OR refunds < 0 AND (refunds + amounts[standing] <= 0
+			OR amounts[standing] > offs[standing] AND refunds + amounts[standing] <= refunded_off + offs[standing])) AS void,
 		if(isNaN(givens[standing]), arraySort((v, o, r, n) -> (isNaN(v), o, -r, n), givens, overs, rs, names)[1], givens[standing]) AS kept_val,
 		amounts, offs, codes, vals, unsigneds, overs, arrayEnumerate(amounts) AS nos
 	FROM (` + priced + `)
