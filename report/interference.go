@@ -74,7 +74,8 @@ func readHistory(ctx context.Context, store definitionStore, e experiment.Experi
 	if h.Domains, err = store.Domains(ctx); err != nil {
 		return h, err
 	}
-	keys := map[experiment.TargetKind][]string{experiment.TargetFlag: names}
+	keys := map[experiment.TargetKind][]string{}
+	keys[experiment.TargetFlag] = names
 	for _, d := range h.Domains {
 		if d.UpdatedAt.After(since) {
 			keys[experiment.TargetDomain] = append(keys[experiment.TargetDomain], d.Key)

@@ -186,13 +186,13 @@ func (s search) describeTarget(definition any, at time.Time) string {
 		if d.Key != s.name {
 			return ""
 		}
-		text := fmt.Sprintln(d.Default.Any())
+		parts := []any{d.Default.Any()}
 		for _, r := range d.Rules[findPosition(d, s.e.Key)+1:] {
 			if percent := r.PercentAt(at); !r.IsExperiment() && percent > 0 {
-				text += fmt.Sprintln(r.When, r.Domain, r.Value.Any(), percent)
+				parts = append(parts, r.When, r.Domain, r.Value.Any(), percent)
 			}
 		}
-		return text
+		return fmt.Sprintln(parts...)
 	}
 	return ""
 }
