@@ -28,7 +28,8 @@ func (r *Reporter) listInterference(ctx context.Context, e experiment.Experiment
 	if firstExposure == nil {
 		return nil, nil
 	}
-	from, until := slices.MaxFunc([]time.Time{*firstExposure, out.DateRange.From}, time.Time.Compare), out.GeneratedAt
+	// Imported exposures can precede the start, but xpd served no values to those units then.
+	from, until := slices.MaxFunc([]time.Time{*firstExposure, out.StartedAt, out.DateRange.From}, time.Time.Compare), out.GeneratedAt
 	for _, end := range []*time.Time{out.AsOf, &out.DateRange.To} {
 		if end != nil && !end.IsZero() && end.Before(until) {
 			until = *end
