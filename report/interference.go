@@ -75,23 +75,25 @@ func readHistory(ctx context.Context, store definitionStore, e experiment.Experi
 	if h.Domains, err = store.Domains(ctx); err != nil {
 		return h, err
 	}
-	keys := map[experiment.TargetKind][]string{}
-	keys[experiment.TargetFlag] = names
+	read := func(kind experiment.TargetKind, key string) {
+		if err != nil {
+			return
+		}
+		var versions []experiment.TargetVersion
+		if versions, err = store.TargetVersions(ctx, kind, key); errors.Is(err, experiment.ErrNotFound) { // A parameter need not be a flag.
+			err = nil
+		}
+		h.Targets = append(h.Targets, versions)
+	}
+	for _, name := range names {
+		read(experiment.TargetFlag, name)
+	}
 	for _, d := range h.Domains {
 		if d.UpdatedAt.After(since) {
-			keys[experiment.TargetDomain] = append(keys[experiment.TargetDomain], d.Key)
+			read(experiment.TargetDomain, d.Key)
 		}
 	}
-	for _, kind := range []experiment.TargetKind{experiment.TargetFlag, experiment.TargetDomain} {
-		for _, key := range keys[kind] {
-			versions, err := store.TargetVersions(ctx, kind, key)
-			if err != nil && !errors.Is(err, experiment.ErrNotFound) { // A parameter need not be a flag.
-				return h, err
-			}
-			h.Targets = append(h.Targets, versions)
-		}
-	}
-	return h, nil
+	return h, err
 }
 
 // listShipments returns the experiments that began to ship a treatment to a holdout during the time of its report. path starts with the holdout's domain.
