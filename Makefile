@@ -153,8 +153,10 @@ test-shop: deps build gotestsum ## follow the guide on the example shop, and run
 
 .PHONY: test-servers
 test-servers: deps build gotestsum s3-server server-deps ## as root, with Docker: run the tests that need other programs' servers
+ifneq ($(QUICK),yes)
 	@scripts/install-tool.sh '$(TOOLS)' github.com/oapi-codegen/oapi-codegen/v2/cmd/oapi-codegen $(OAPI_CODEGEN)
 	@scripts/install-tool.sh '$(TOOLS)' github.com/ogen-go/ogen/cmd/ogen $(OGEN)
+endif
 	@scripts/test.sh servers
 
 .PHONY: test-debians

@@ -6,6 +6,7 @@
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
+unset QUICK
 readonly state=bin/tests/all
 
 # Each line has a suite's name and the arguments of make.

@@ -34,7 +34,15 @@ readonly debians='simulation/(lake|versions)' other_debians='^TestExporter_inOth
 # Tests outside the simulation package that need a browser have this in their names.
 readonly browser=inChromium
 
-all_packages() { go list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' ./...; }
+# QUICK=yes omits these packages and tests, so that CI stays within its time limit on a slow machine. make test-all runs them.
+readonly slow_packages='simulation/(adoption|declarative|endpoints|generated|hosts|quickstart|shop|singlenode)'
+readonly slow_unit_tests='^Test(Engines_agree|KnownEffects|Runner_tables|Setup_flagSnippetsRun)$'
+readonly slow_cluster_tests='^Test(ApplicationRows|Compat_(final|stored)Results|Console|Layout|Notify|Pgctl|Stranger|TuneApply|World_edges)$'
+
+# if_quick prints its first argument if QUICK=yes is set, and otherwise its second argument or a pattern that matches no name.
+if_quick() { if [[ ${QUICK:-} == yes ]]; then echo "$1"; else echo "${2:-^\$}"; fi; }
+
+all_packages() { go list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' ./... | except "$(if_quick "$slow_packages")"; }
 only() { grep -xE "$module/($1)"; }
 except() { grep -vxE "$module/($1)"; }
 
@@ -73,7 +81,7 @@ run_suite() {
   case $suite in
   test)
     tune_for_many_packages
-    stage packages -p 3 -skip "$browser|$search" $(all_packages | except "$replication|$tools|$clusters|$servers")
+    stage packages -p 3 -skip "$browser|$search|$(if_quick "$slow_unit_tests")" $(all_packages | except "$replication|$tools|$clusters|$servers")
     stage failover ./simulation/smoke
     ;;
   changed) # The changed packages have both cores to themselves, and their failure is the answer.
@@ -94,13 +102,14 @@ run_suite() {
     }
     ;;
   cluster)
-    CGO_ENABLED=1 stage race -race -p 2 $(all_packages | except "$pure|$long|$checks|$tools|$clusters|$servers" | slowest_first)
+    CGO_ENABLED=1 stage race -race -p 2 $(all_packages | except "$pure|$long|$checks|$tools|$clusters|$servers" |
+      only "$(if_quick "$replication" '.*')" | slowest_first)
     CGO_ENABLED=1 stage race-failover -race ./simulation/smoke
     stage browser -p 1 -run $browser $(all_packages | only "$long" | with_browser_tests)
     stage tools $(all_packages | only "$tools|failover") # failover is included for its exhaustive test
     # One package at a time: a cluster that competes for the CPU misses its deadlines, and Chromium
     # aborts requests with ERR_NETWORK_CHANGED when simulation/netns adds a network interface.
-    stage clusters -p 1 $(all_packages | only "$clusters" | except simulation/smoke)
+    timeout=45m stage clusters -p 1 -skip "$(if_quick "$slow_cluster_tests")" $(all_packages | only "$clusters" | except simulation/smoke)
     ;;
   race)
     CGO_ENABLED=1 timeout=40m stage race -race -p 2 $(all_packages | only "$long" | except "$pure")
