@@ -15,7 +15,7 @@ import (
 )
 
 // newFormTab opens the console in Chromium. It returns a function that runs a script once on the current page, and then waits until
-// a condition holds on the same or on a later page.
+// a condition holds on the same or on a later page. The first page does not count until it has reloaded itself to learn the time zone.
 func newFormTab(t *testing.T, h http.Handler) (run func(script, condition string)) {
 	t.Helper()
 	ctx := openChromium(t)
@@ -29,7 +29,7 @@ func newFormTab(t *testing.T, h http.Handler) (run func(script, condition string
 			press = (value) => $("button[value='" + value + "']:not(.hidden)").click();`
 		testkit.NoError(t, chromedp.Do(ctx,
 			awaitScript(t, fmt.Sprintf(`{ %s setTimeout(() => { %s }); true }`, helpers, script)),
-			awaitScript(t, fmt.Sprintf(`{ %s document.readyState == "complete" && Boolean(%s) }`, helpers, condition)),
+			awaitScript(t, fmt.Sprintf(`{ %s document.readyState == "complete" && document.documentElement.dataset.zone !== "" && Boolean(%s) }`, helpers, condition)),
 		))
 	}
 }
@@ -55,7 +55,7 @@ func TestForms_keepInput_inChromium(t *testing.T) {
 		signIn   = `type("token", "` + goodToken + `"); $("main form button").click()`
 		restored = `shows("input was restored") && $("#description").value == "\nfirst <b>" && $("[name='rules[0].percent']").value == "25" && $("#default").value == "true"`
 	)
-	run(`location.href = "/console/new-flag"`, `$("#token") && document.documentElement.dataset.zone`)
+	run(`location.href = "/console/new-flag"`, `$("#token")`)
 	run(signIn, `$("#key")`)
 	run(`type("key", "chat"); type("default", "true"); press("add-rule")`, `shows("Rule 1")`)
 	run(`type("rules[0].percent", "25"); press("preview")`, `$("#preview")`)
