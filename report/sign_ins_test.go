@@ -139,6 +139,21 @@ func TestSignIns_ofATester(t *testing.T) {
 	}
 }
 
+func TestSignIns_ofAFormerTester(t *testing.T) {
+	t.Parallel()
+	s := newStory(t, nil)
+	s.runStore(t)
+	visitors := s.exposeNewUnits("a", 2)
+	testkit.NoError(t, s.ForceTreatment(t.Context(), "button", unit("tester"), "b"))
+	for i, id := range []string{"tester", "customer"} {
+		testkit.NoError(t, s.ForceTreatment(t.Context(), "button", unit(id), ""))
+		s.mergeIdentities(t, visitors[i], id)
+	}
+	if got := s.readCurrentReport().Exposed(); got != 1 {
+		t.Errorf("the report has %d units, want only the customer", got)
+	}
+}
+
 func TestImportAssignments_ofTesters(t *testing.T) {
 	t.Parallel()
 	s := newStory(t, nil)

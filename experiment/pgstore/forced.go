@@ -31,9 +31,17 @@ SELECT run_id, unit_key FROM assignment
 WHERE unit_key IN (` + idsOfSQL + `) AND run_id = (SELECT run_id FROM experiment WHERE id = $2 AND state IN ('running', 'paused'))
 ON CONFLICT DO NOTHING`
 
+// removeTesterSQL keeps a former tester out of the reports of the live run. A later merge or enrollment would otherwise count what the
+// tester did under the forced treatment.
+const removeTesterSQL = `
+WITH removed AS (DELETE FROM forced WHERE unit_key = $1 AND experiment_id = $2 RETURNING unit_key)
+INSERT INTO assignment_conflict (run_id, unit_key)
+SELECT e.run_id, removed.unit_key FROM removed, experiment e WHERE e.id = $2 AND e.state IN ('running', 'paused')
+ON CONFLICT DO NOTHING`
+
 // ForceTreatment makes u a tester with the given treatment, in any state of the experiment. The reports of a live
 // run then ignore the unit, including its earlier activity as a regular unit. An empty treatment removes the tester, but the
-// runs that already exclude the unit continue to do so. It returns experiment.ErrNotFound or an *experiment.InvalidError.
+// live run continues to ignore the unit. It returns experiment.ErrNotFound or an *experiment.InvalidError.
 func (s *Store) ForceTreatment(ctx context.Context, key string, u experiment.Unit, treatment string) error {
 	unit, at := [16]byte(u.Key()), s.timestamp()
 	request := impactstore.Request{Kind: impact.KindExperiment, Key: key, Tester: &impactstore.Tester{Type: u.Type, ID: u.ID, Treatment: treatment}}
@@ -47,7 +55,7 @@ func (s *Store) ForceTreatment(ctx context.Context, key string, u experiment.Uni
 			return false, err
 		}
 		if treatment == "" {
-			_, err := tx.Exec(ctx, `DELETE FROM forced WHERE unit_key = $1 AND experiment_id = $2`, unit, e.ID)
+			_, err := tx.Exec(ctx, removeTesterSQL, unit, e.ID)
 			return false, err
 		}
 		if !slices.ContainsFunc(e.Treatments, func(o experiment.Treatment) bool { return o.Key == treatment }) {
