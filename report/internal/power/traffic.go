@@ -62,6 +62,9 @@ func (p *PastExperiment) measureEnrollment() traffic {
 	t.excluded = p.until.Sub(p.HourlyNewUnits[0].Hour) - t.observed
 	if t.observed < 2*day {
 		t.cumulative = all.extrapolateHours(begin, min(t.observed, day))
+		if beforeStart := p.Run.StartedAt.Sub(t.launch); beforeStart > 0 && beforeStart < min(t.observed, time.Hour) {
+			t.observed -= beforeStart
+		}
 	} else { // Only complete days count, because a partial day would look like low traffic.
 		t.observed = min(t.observed.Truncate(day), maxDays*day)
 		for elapsed := day; elapsed <= t.observed; elapsed += day {

@@ -165,3 +165,12 @@ func TestAnalyze_explainsItsFigures(t *testing.T) {
 		}
 	}
 }
+
+func TestMeasureTraffic_countsAYoungRunFromItsStart(t *testing.T) {
+	t.Parallel()
+	p := newPastRun(1, func(int) int64 { return 10 })
+	p.Run.StartedAt = atHour(0).Add(50 * time.Minute)
+	if got := p.measureTraffic().observed; got != 10*time.Minute {
+		t.Errorf("the traffic was observed for %v, want 10 minutes", got)
+	}
+}
