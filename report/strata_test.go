@@ -68,3 +68,18 @@ func TestReport_ratioWeighsPeriodsByTheirDenominators(t *testing.T) {
 		}
 	}
 }
+
+func TestReport_listsUnitsThatEnrolledWithoutAComparison(t *testing.T) {
+	t.Parallel()
+	s := newStory(t, nil)
+	for _, period := range []struct{ a, b int }{{40, 40}, {0, 70}, {25, 0}} {
+		s.advanceClock(time.Hour)
+		s.revise(func(d *experiment.Definition) { d.Treatments[0].Weight, d.Treatments[1].Weight = period.a, period.b })
+		s.advanceClock(time.Hour)
+		s.recordPurchases(s.now(), s.exposeNewUnits("a", period.a)[:period.a/2]...)
+		s.recordPurchases(s.now(), s.exposeNewUnits("b", period.b)[:period.b/2]...)
+	}
+	r := s.readCurrentReport()
+	expectText(t, r, "excluded: 25 units of a that enrolled while there was no group to compare with",
+		"excluded: 70 units of b that enrolled while there was no group to compare with")
+}

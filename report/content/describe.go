@@ -180,6 +180,7 @@ func (m Metric) comparisonNotes() (notes []string) {
 		notes = append(notes, "the values cover different periods: do not compare them across rows")
 	}
 	for _, r := range m.Results {
+		notes = append(notes, exclusionLines([]exclusion{{r.Unmatched, "units of " + r.Treatment + " that enrolled while there was no group to compare with"}})...)
 		if c := r.Comparison; c != nil && c.Stratified != nil {
 			notes = append(notes, exclusionLines([]exclusion{{c.Stratified.Omitted, "units of " + r.Treatment + " and the control in periods with too little data"}})...)
 		}

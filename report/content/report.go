@@ -344,6 +344,8 @@ type Result struct {
 	Weighted *figure.Number `json:"weighted,omitempty"`
 	// The variance of the units' values around the weighted value, with the same weights of the periods.
 	WeightedVariance *figure.Number `json:"weighted_variance,omitempty"`
+	// The units that the weighted value omits, because they enrolled in a period that has no group to compare them with.
+	Unmatched int64 `json:"unmatched_units,omitempty"`
 }
 
 // Test identifies the statistical test of a comparison.

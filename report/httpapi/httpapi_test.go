@@ -131,7 +131,7 @@ func send(t *testing.T, req *http.Request, accept ...string) *httptest.ResponseR
 		Treatments: []report.Treatment{{Treatment: "blue"}},
 		Edits:      []report.Edit{{Version: 2, At: time.Unix(2, 0), Author: "anna", Field: "slots", What: "w", Why: "w", Accepted: true}},
 	}
-	results := []report.Result{{Treatment: "blue", Steps: []int64{2, 1}, Weighted: &effect.Estimate, WeightedVariance: &effect.Estimate, Comparison: &report.Comparison{
+	results := []report.Result{{Treatment: "blue", Steps: []int64{2, 1}, Weighted: &effect.Estimate, WeightedVariance: &effect.Estimate, Unmatched: 1, Comparison: &report.Comparison{
 		Difference: effect, Lift: effect, Adjusted: &report.Adjusted{Difference: effect, Lift: effect, UnitsSaved: 9, ControlReduction: effect.Estimate},
 		Watched:   &report.Watched{Difference: effect.Interval, Lift: effect.Interval},
 		Intervals: &content.Intervals{Difference: effect.Interval, Lift: effect.Interval}, Stratified: &content.Stratified{Omitted: 1}, Withheld: content.TooFew,

@@ -80,6 +80,7 @@ func (d *Design) compare(metricMethod method, m experiment.Metric, arms []Arm, b
 		if strata != nil {
 			weighted := strata.estimate(i)
 			results[i].Weighted, results[i].WeightedVariance = &weighted.Value, strata.weightVariance(i, weighted.Value.Value)
+			results[i].Unmatched = strata.countUnmatched(i)
 		}
 		if t.Control {
 			continue

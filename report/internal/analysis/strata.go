@@ -160,6 +160,18 @@ func (w *stratifiedSums) countOmitted(arm int) (units int64) {
 	return units
 }
 
+// countUnmatched counts an arm's units in the strata without a comparison, other than the strata of countOmitted.
+func (w *stratifiedSums) countUnmatched(arm int) (units int64) {
+	shared := w.sharedStrata(arm)
+	for s := range w.byStratum {
+		hasPartner := slices.ContainsFunc(w.arms, func(o Arm) bool { return o.Control != w.arms[arm].Control && o.unitsByStratum[s] > 0 })
+		if !slices.Contains(shared, s) && (!hasPartner || !w.omitsUnits()) {
+			units += w.method.units(w.sums(s, arm))
+		}
+	}
+	return units
+}
+
 func (w *stratifiedSums) sums(stratum, arm int) sums { return w.byStratum[stratum][w.arms[arm].No] }
 
 // hasEstimate reports whether an arm has a value in a stratum, and enough units for a standard error.
