@@ -2,6 +2,7 @@ package report_test
 
 import (
 	"errors"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -166,6 +167,30 @@ func TestHoldout_countsNoUnitForARefundOfAnOlderOrder(t *testing.T) {
 		s.advanceClock(time.Hour)
 		if got := testkit.Must(s.Holdout(s.t.Context(), content.HoldoutQuery{Domain: experiment.EveryoneDomain}))(s.t).Exposed(); got != 1 {
 			s.t.Errorf("the report has %d units, want only the buyer", got)
+		}
+	})
+}
+
+func TestHoldout_ignoresWhatHappensFromTheEndOfItsRange(t *testing.T) {
+	t.Parallel()
+	runOnBothEngines(t, nil, func(s *story) {
+		testkit.Must(s.PutDomain(s.t.Context(), experiment.Domain{Key: experiment.EveryoneDomain, Holdout: 3000}, 0))(s.t)
+		from := s.now().Truncate(day).Add(day)
+		placed, to := from.Add(time.Hour), from.Add(day)
+		s.advanceClock(4 * day)
+		s.importEvents(s.t, newOrder("regular", "A", placed, 100), newOrder("regular", "B", to, 2000), newOrder("regular", "A", to, -30),
+			changedAt(newOrder("guest", "C", placed, 400), placed))
+		s.importEvents(s.t, changedAt(newOrder("account", "C", placed, 400), to.Add(time.Hour)))
+		s.advanceClock(time.Hour)
+		query := content.HoldoutQuery{Domain: experiment.EveryoneDomain, From: from.Format(time.DateOnly), To: to.Format(time.DateOnly)}
+		r := testkit.Must(s.Holdout(s.t.Context(), query))(s.t)
+		var buyers int64
+		var sales float64
+		for _, group := range r.Metrics[slices.IndexFunc(r.Metrics, func(m content.Metric) bool { return m.Kind == experiment.MetricSales })].Results {
+			buyers, sales = buyers+group.Converted, sales+group.Value.Value*float64(group.Units)
+		}
+		if r.Exposed() != 2 || buyers != 2 || sales != 500 {
+			s.t.Errorf("the report has %d units, %d buyers and sales of %v, want the regular and the guest with 500", r.Exposed(), buyers, sales)
 		}
 	})
 }

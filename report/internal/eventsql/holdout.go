@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/ordertable"
 )
 
 // The two groups of a holdout report, which are used as treatment numbers.
@@ -20,6 +21,13 @@ const (
 
 // Span is the time range of a holdout report. To is exclusive.
 type Span struct{ From, To time.Time }
+
+// includesSQL returns the condition that the event e is in the span. An order has the version and the buyer that it had at the span's end.
+func (s Span) includesSQL(q *Query) string {
+	from, to := q.timeSQL(s.From), q.timeSQL(s.To)
+	return `(e.type NOT LIKE '(%' OR e.type = '` + ordertable.MovedType + `' AND e.valid_until >= ` + to + `)
+				AND e.occurred_at >= ` + from + ` AND e.occurred_at < ` + to + ` AND ` + effectiveTimeSQL + ` < ` + to
+}
 
 // domainUnits describes the units of a holdout report.
 type domainUnits struct {
@@ -32,6 +40,9 @@ type domainUnits struct {
 // OfDomain returns a scope with the units of a domain instead of the units of a run. path has the domain, followed by
 // its ancestors.
 func (s Scope) OfDomain(ctx context.Context, path []experiment.Domain, unitType string, span Span) (Scope, error) {
+	if s.until != nil { // A stop includes its own instant, but the span does not.
+		s.until = new(span.To.Add(-time.Microsecond))
+	}
 	groups := domainGroupsSQL(path, unitType)
 	if s.domain = (&domainUnits{`(` + groups + `)`, span, groups}); s.duck == nil {
 		return s, nil
@@ -67,8 +78,7 @@ func (d domainUnits) assignedSQL(q *Query) string {
 			SELECT coalesce(m.person, e.unit_key) AS unit_key, min(e.occurred_at) AS first
 			FROM event e
 			LEFT JOIN alias m ON m.unit_key = e.unit_key
-			WHERE e.type NOT LIKE '(%' AND e.occurred_at >= ` + q.timeSQL(d.span.From) + ` AND e.occurred_at < ` + q.timeSQL(d.span.To) + `
-				AND (e.items_total <= 0) IS NOT TRUE
+			WHERE ` + d.span.includesSQL(q) + ` AND (e.items_total <= 0) IS NOT TRUE
 			GROUP BY 1
 		) seen
 		JOIN ` + d.groups + ` u ON u.key = seen.unit_key
@@ -107,7 +117,7 @@ SELECT count(*) AS units, count(*) FILTER (WHERE has_converted) AS converted FRO
 	JOIN alias merged ON merged.unit_key = a.id
 	JOIN event e ON e.unit_key = a.id
 	LEFT JOIN `+s.domain.groups+` own ON own.key = a.id
-	WHERE e.type NOT LIKE '(%' AND e.occurred_at >= `+q.timeSQL(span.From)+` AND e.occurred_at < `+q.timeSQL(span.To)+`
+	WHERE `+span.includesSQL(q)+`
 	GROUP BY a.unit_key HAVING bool_or(own.treatment <> a.treatment)
 ) regrouped`)
 	return row.Units, row.Converted, err

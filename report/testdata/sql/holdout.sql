@@ -9,8 +9,8 @@ FROM (SELECT p.*, coalesce(m.unit_key, p.unit_key) AS id FROM (
       SELECT coalesce(m.person, e.unit_key) AS unit_key, min(e.occurred_at) AS first
       FROM event e
       LEFT JOIN alias m ON m.unit_key = e.unit_key
-      WHERE e.type NOT LIKE '(%' AND e.occurred_at >= '2026-01-01T00:00:00Z'::timestamptz AND e.occurred_at < '2026-02-01T00:00:00Z'::timestamptz
-        AND (e.items_total <= 0) IS NOT TRUE
+      WHERE (e.type NOT LIKE '(%' OR e.type = '(moved purchase)' AND e.valid_until >= '2026-02-01T00:00:00Z'::timestamptz)
+        AND e.occurred_at >= '2026-01-01T00:00:00Z'::timestamptz AND e.occurred_at < '2026-02-01T00:00:00Z'::timestamptz AND coalesce(e.valid_from, e.occurred_at) < '2026-02-01T00:00:00Z'::timestamptz AND (e.items_total <= 0) IS NOT TRUE
       GROUP BY 1
     ) seen
     JOIN (SELECT u.key, CASE WHEN sha256('salt'::bytea || int4send(octet_length(u.id)) || convert_to(u.id, 'UTF8')) < '\x199999999999999a'::bytea THEN 0 ELSE 1 END::smallint AS treatment FROM unit u WHERE u.type = 'user' AND u.key NOT IN (SELECT coalesce(m.person, f.unit_key) FROM forced f LEFT JOIN alias m USING (unit_key)) AND (sha256('salt'::bytea || int4send(octet_length(u.id)) || convert_to(u.id, 'UTF8')) >= '\x0000000000000000'::bytea AND sha256('salt'::bytea || int4send(octet_length(u.id)) || convert_to(u.id, 'UTF8')) < '\x8000000000000000'::bytea) AND sha256('salt'::bytea || int4send(octet_length(u.id)) || convert_to(u.id, 'UTF8')) >= '\x0000000000000000'::bytea AND (sha256('salt'::bytea || int4send(octet_length(u.id)) || convert_to(u.id, 'UTF8')) >= '\x0000000000000000'::bytea AND sha256('salt'::bytea || int4send(octet_length(u.id)) || convert_to(u.id, 'UTF8')) < '\x8000000000000000'::bytea) AND sha256('salt'::bytea || int4send(octet_length(u.id)) || convert_to(u.id, 'UTF8')) >= '\x0000000000000000'::bytea) u ON u.key = seen.unit_key
@@ -33,8 +33,8 @@ FROM (SELECT *, NOT excluded AND ($3::boolean OR NOT conflicting) AS counts FROM
         SELECT coalesce(m.person, e.unit_key) AS unit_key, min(e.occurred_at) AS first
         FROM event e
         LEFT JOIN alias m ON m.unit_key = e.unit_key
-        WHERE e.type NOT LIKE '(%' AND e.occurred_at >= '2026-01-01T00:00:00Z'::timestamptz AND e.occurred_at < '2026-02-01T00:00:00Z'::timestamptz
-          AND (e.items_total <= 0) IS NOT TRUE
+        WHERE (e.type NOT LIKE '(%' OR e.type = '(moved purchase)' AND e.valid_until >= '2026-02-01T00:00:00Z'::timestamptz)
+          AND e.occurred_at >= '2026-01-01T00:00:00Z'::timestamptz AND e.occurred_at < '2026-02-01T00:00:00Z'::timestamptz AND coalesce(e.valid_from, e.occurred_at) < '2026-02-01T00:00:00Z'::timestamptz AND (e.items_total <= 0) IS NOT TRUE
         GROUP BY 1
       ) seen
       JOIN (SELECT u.key, CASE WHEN sha256('salt'::bytea || int4send(octet_length(u.id)) || convert_to(u.id, 'UTF8')) < '\x199999999999999a'::bytea THEN 0 ELSE 1 END::smallint AS treatment FROM unit u WHERE u.type = 'user' AND u.key NOT IN (SELECT coalesce(m.person, f.unit_key) FROM forced f LEFT JOIN alias m USING (unit_key)) AND (sha256('salt'::bytea || int4send(octet_length(u.id)) || convert_to(u.id, 'UTF8')) >= '\x0000000000000000'::bytea AND sha256('salt'::bytea || int4send(octet_length(u.id)) || convert_to(u.id, 'UTF8')) < '\x8000000000000000'::bytea) AND sha256('salt'::bytea || int4send(octet_length(u.id)) || convert_to(u.id, 'UTF8')) >= '\x0000000000000000'::bytea AND (sha256('salt'::bytea || int4send(octet_length(u.id)) || convert_to(u.id, 'UTF8')) >= '\x0000000000000000'::bytea AND sha256('salt'::bytea || int4send(octet_length(u.id)) || convert_to(u.id, 'UTF8')) < '\x8000000000000000'::bytea) AND sha256('salt'::bytea || int4send(octet_length(u.id)) || convert_to(u.id, 'UTF8')) >= '\x0000000000000000'::bytea) u ON u.key = seen.unit_key
@@ -85,8 +85,8 @@ FROM (
                         SELECT coalesce(m.person, e.unit_key) AS unit_key, min(e.occurred_at) AS first
                         FROM event e
                         LEFT JOIN alias m ON m.unit_key = e.unit_key
-                        WHERE e.type NOT LIKE '(%' AND e.occurred_at >= '2026-01-01T00:00:00Z'::timestamptz AND e.occurred_at < '2026-02-01T00:00:00Z'::timestamptz
-                          AND (e.items_total <= 0) IS NOT TRUE
+                        WHERE (e.type NOT LIKE '(%' OR e.type = '(moved purchase)' AND e.valid_until >= '2026-02-01T00:00:00Z'::timestamptz)
+                          AND e.occurred_at >= '2026-01-01T00:00:00Z'::timestamptz AND e.occurred_at < '2026-02-01T00:00:00Z'::timestamptz AND coalesce(e.valid_from, e.occurred_at) < '2026-02-01T00:00:00Z'::timestamptz AND (e.items_total <= 0) IS NOT TRUE
                         GROUP BY 1
                       ) seen
                       JOIN (SELECT u.key, CASE WHEN sha256('salt'::bytea || int4send(octet_length(u.id)) || convert_to(u.id, 'UTF8')) < '\x199999999999999a'::bytea THEN 0 ELSE 1 END::smallint AS treatment FROM unit u WHERE u.type = 'user' AND u.key NOT IN (SELECT coalesce(m.person, f.unit_key) FROM forced f LEFT JOIN alias m USING (unit_key)) AND (sha256('salt'::bytea || int4send(octet_length(u.id)) || convert_to(u.id, 'UTF8')) >= '\x0000000000000000'::bytea AND sha256('salt'::bytea || int4send(octet_length(u.id)) || convert_to(u.id, 'UTF8')) < '\x8000000000000000'::bytea) AND sha256('salt'::bytea || int4send(octet_length(u.id)) || convert_to(u.id, 'UTF8')) >= '\x0000000000000000'::bytea AND (sha256('salt'::bytea || int4send(octet_length(u.id)) || convert_to(u.id, 'UTF8')) >= '\x0000000000000000'::bytea AND sha256('salt'::bytea || int4send(octet_length(u.id)) || convert_to(u.id, 'UTF8')) < '\x8000000000000000'::bytea) AND sha256('salt'::bytea || int4send(octet_length(u.id)) || convert_to(u.id, 'UTF8')) >= '\x0000000000000000'::bytea) u ON u.key = seen.unit_key
@@ -110,8 +110,8 @@ SELECT count(*) AS units, count(*) FILTER (WHERE has_converted) AS converted FRO
         SELECT coalesce(m.person, e.unit_key) AS unit_key, min(e.occurred_at) AS first
         FROM event e
         LEFT JOIN alias m ON m.unit_key = e.unit_key
-        WHERE e.type NOT LIKE '(%' AND e.occurred_at >= '2026-01-01T00:00:00Z'::timestamptz AND e.occurred_at < '2026-02-01T00:00:00Z'::timestamptz
-          AND (e.items_total <= 0) IS NOT TRUE
+        WHERE (e.type NOT LIKE '(%' OR e.type = '(moved purchase)' AND e.valid_until >= '2026-02-01T00:00:00Z'::timestamptz)
+          AND e.occurred_at >= '2026-01-01T00:00:00Z'::timestamptz AND e.occurred_at < '2026-02-01T00:00:00Z'::timestamptz AND coalesce(e.valid_from, e.occurred_at) < '2026-02-01T00:00:00Z'::timestamptz AND (e.items_total <= 0) IS NOT TRUE
         GROUP BY 1
       ) seen
       JOIN (SELECT u.key, CASE WHEN sha256('salt'::bytea || int4send(octet_length(u.id)) || convert_to(u.id, 'UTF8')) < '\x199999999999999a'::bytea THEN 0 ELSE 1 END::smallint AS treatment FROM unit u WHERE u.type = 'user' AND u.key NOT IN (SELECT coalesce(m.person, f.unit_key) FROM forced f LEFT JOIN alias m USING (unit_key)) AND (sha256('salt'::bytea || int4send(octet_length(u.id)) || convert_to(u.id, 'UTF8')) >= '\x0000000000000000'::bytea AND sha256('salt'::bytea || int4send(octet_length(u.id)) || convert_to(u.id, 'UTF8')) < '\x8000000000000000'::bytea) AND sha256('salt'::bytea || int4send(octet_length(u.id)) || convert_to(u.id, 'UTF8')) >= '\x0000000000000000'::bytea AND (sha256('salt'::bytea || int4send(octet_length(u.id)) || convert_to(u.id, 'UTF8')) >= '\x0000000000000000'::bytea AND sha256('salt'::bytea || int4send(octet_length(u.id)) || convert_to(u.id, 'UTF8')) < '\x8000000000000000'::bytea) AND sha256('salt'::bytea || int4send(octet_length(u.id)) || convert_to(u.id, 'UTF8')) >= '\x0000000000000000'::bytea) u ON u.key = seen.unit_key
@@ -119,7 +119,8 @@ SELECT count(*) AS units, count(*) FILTER (WHERE has_converted) AS converted FRO
   JOIN alias merged ON merged.unit_key = a.id
   JOIN event e ON e.unit_key = a.id
   LEFT JOIN (SELECT u.key, CASE WHEN sha256('salt'::bytea || int4send(octet_length(u.id)) || convert_to(u.id, 'UTF8')) < '\x199999999999999a'::bytea THEN 0 ELSE 1 END::smallint AS treatment FROM unit u WHERE u.type = 'user' AND u.key NOT IN (SELECT coalesce(m.person, f.unit_key) FROM forced f LEFT JOIN alias m USING (unit_key)) AND (sha256('salt'::bytea || int4send(octet_length(u.id)) || convert_to(u.id, 'UTF8')) >= '\x0000000000000000'::bytea AND sha256('salt'::bytea || int4send(octet_length(u.id)) || convert_to(u.id, 'UTF8')) < '\x8000000000000000'::bytea) AND sha256('salt'::bytea || int4send(octet_length(u.id)) || convert_to(u.id, 'UTF8')) >= '\x0000000000000000'::bytea AND (sha256('salt'::bytea || int4send(octet_length(u.id)) || convert_to(u.id, 'UTF8')) >= '\x0000000000000000'::bytea AND sha256('salt'::bytea || int4send(octet_length(u.id)) || convert_to(u.id, 'UTF8')) < '\x8000000000000000'::bytea) AND sha256('salt'::bytea || int4send(octet_length(u.id)) || convert_to(u.id, 'UTF8')) >= '\x0000000000000000'::bytea) own ON own.key = a.id
-  WHERE e.type NOT LIKE '(%' AND e.occurred_at >= '2026-01-01T00:00:00Z'::timestamptz AND e.occurred_at < '2026-02-01T00:00:00Z'::timestamptz
+  WHERE (e.type NOT LIKE '(%' OR e.type = '(moved purchase)' AND e.valid_until >= '2026-02-01T00:00:00Z'::timestamptz)
+    AND e.occurred_at >= '2026-01-01T00:00:00Z'::timestamptz AND e.occurred_at < '2026-02-01T00:00:00Z'::timestamptz AND coalesce(e.valid_from, e.occurred_at) < '2026-02-01T00:00:00Z'::timestamptz
   GROUP BY a.unit_key HAVING bool_or(own.treatment <> a.treatment)
 ) regrouped;
 
@@ -129,8 +130,8 @@ SELECT count(*) AS units FROM (
     SELECT coalesce(m.person, e.unit_key) AS unit_key, min(e.occurred_at) AS first
     FROM event e
     LEFT JOIN alias m ON m.unit_key = e.unit_key
-    WHERE e.type NOT LIKE '(%' AND e.occurred_at >= '2026-01-01T00:00:00Z'::timestamptz AND e.occurred_at < '2026-02-01T00:00:00Z'::timestamptz
-      AND (e.items_total <= 0) IS NOT TRUE
+    WHERE (e.type NOT LIKE '(%' OR e.type = '(moved purchase)' AND e.valid_until >= '2026-02-01T00:00:00Z'::timestamptz)
+      AND e.occurred_at >= '2026-01-01T00:00:00Z'::timestamptz AND e.occurred_at < '2026-02-01T00:00:00Z'::timestamptz AND coalesce(e.valid_from, e.occurred_at) < '2026-02-01T00:00:00Z'::timestamptz AND (e.items_total <= 0) IS NOT TRUE
     GROUP BY 1
   ) seen
   JOIN (SELECT u.key, CASE WHEN sha256('salt'::bytea || int4send(octet_length(u.id)) || convert_to(u.id, 'UTF8')) < '\x199999999999999a'::bytea THEN 0 ELSE 1 END::smallint AS treatment FROM unit u WHERE u.type = 'user' AND u.key NOT IN (SELECT coalesce(m.person, f.unit_key) FROM forced f LEFT JOIN alias m USING (unit_key)) AND (sha256('salt'::bytea || int4send(octet_length(u.id)) || convert_to(u.id, 'UTF8')) >= '\x0000000000000000'::bytea AND sha256('salt'::bytea || int4send(octet_length(u.id)) || convert_to(u.id, 'UTF8')) < '\x8000000000000000'::bytea) AND sha256('salt'::bytea || int4send(octet_length(u.id)) || convert_to(u.id, 'UTF8')) >= '\x0000000000000000'::bytea AND (sha256('salt'::bytea || int4send(octet_length(u.id)) || convert_to(u.id, 'UTF8')) >= '\x0000000000000000'::bytea AND sha256('salt'::bytea || int4send(octet_length(u.id)) || convert_to(u.id, 'UTF8')) < '\x8000000000000000'::bytea) AND sha256('salt'::bytea || int4send(octet_length(u.id)) || convert_to(u.id, 'UTF8')) >= '\x0000000000000000'::bytea) u ON u.key = seen.unit_key
@@ -150,8 +151,8 @@ FROM (SELECT DISTINCT (CASE WHEN e.properties ->> $4::text IS NOT NULL THEN (CAS
             SELECT coalesce(m.person, e.unit_key) AS unit_key, min(e.occurred_at) AS first
             FROM event e
             LEFT JOIN alias m ON m.unit_key = e.unit_key
-            WHERE e.type NOT LIKE '(%' AND e.occurred_at >= '2026-01-01T00:00:00Z'::timestamptz AND e.occurred_at < '2026-02-01T00:00:00Z'::timestamptz
-              AND (e.items_total <= 0) IS NOT TRUE
+            WHERE (e.type NOT LIKE '(%' OR e.type = '(moved purchase)' AND e.valid_until >= '2026-02-01T00:00:00Z'::timestamptz)
+              AND e.occurred_at >= '2026-01-01T00:00:00Z'::timestamptz AND e.occurred_at < '2026-02-01T00:00:00Z'::timestamptz AND coalesce(e.valid_from, e.occurred_at) < '2026-02-01T00:00:00Z'::timestamptz AND (e.items_total <= 0) IS NOT TRUE
             GROUP BY 1
           ) seen
           JOIN (SELECT u.key, CASE WHEN sha256('salt'::bytea || int4send(octet_length(u.id)) || convert_to(u.id, 'UTF8')) < '\x199999999999999a'::bytea THEN 0 ELSE 1 END::smallint AS treatment FROM unit u WHERE u.type = 'user' AND u.key NOT IN (SELECT coalesce(m.person, f.unit_key) FROM forced f LEFT JOIN alias m USING (unit_key)) AND (sha256('salt'::bytea || int4send(octet_length(u.id)) || convert_to(u.id, 'UTF8')) >= '\x0000000000000000'::bytea AND sha256('salt'::bytea || int4send(octet_length(u.id)) || convert_to(u.id, 'UTF8')) < '\x8000000000000000'::bytea) AND sha256('salt'::bytea || int4send(octet_length(u.id)) || convert_to(u.id, 'UTF8')) >= '\x0000000000000000'::bytea AND (sha256('salt'::bytea || int4send(octet_length(u.id)) || convert_to(u.id, 'UTF8')) >= '\x0000000000000000'::bytea AND sha256('salt'::bytea || int4send(octet_length(u.id)) || convert_to(u.id, 'UTF8')) < '\x8000000000000000'::bytea) AND sha256('salt'::bytea || int4send(octet_length(u.id)) || convert_to(u.id, 'UTF8')) >= '\x0000000000000000'::bytea) u ON u.key = seen.unit_key
