@@ -38,6 +38,7 @@ readonly browser=inChromium
 readonly slow_packages='simulation/(adoption|declarative|endpoints|generated|hosts|quickstart|shop|singlenode)'
 readonly slow_unit_tests='^Test(Engines_agree|KnownEffects|Runner_tables|Setup_flagSnippetsRun)$'
 readonly slow_cluster_tests='^Test(ApplicationRows|Compat_(final|stored)Results|Console|Layout|Notify|Pgctl|Stranger|TuneApply|World_edges)$'
+readonly slow_server_tests='^Test(Delay|Repository_.*|Rules_fire)$'
 
 # if_quick prints its first argument if QUICK=yes is set, and otherwise its second argument or a pattern that matches no name.
 if_quick() { if [[ ${QUICK:-} == yes ]]; then echo "$1"; else echo "${2:-^\$}"; fi; }
@@ -121,7 +122,7 @@ run_suite() {
     XPD_FAULTS=all XPD_FAULT_LOGS=$PWD/$results format=standard-verbose stage shop -parallel 1 ./simulation/shop
     ;;
   servers)
-    stage servers -skip "$other_debians" $(all_packages | only "$servers" | except "$debians")
+    stage servers -skip "$other_debians|$(if_quick "$slow_server_tests")" $(all_packages | only "$servers" | except "$debians")
     ;;
   debians)
     timeout=40m stage debians -p 1 $(all_packages | only "$debians")
