@@ -69,7 +69,7 @@ func (o *orderSums) addLine(position int64, l Line, fields []string, events []ex
 		line.order, line.no = order[:min(len(order), maxOrderBytes)], l.No
 	} else if e := events[0]; e.Order != "" {
 		line.orderKey, line.at, line.total, line.discounts = o.buildKey(l, fields, e), e.OccurredAt, e.ItemsTotal, e.Discounts
-		line.changedAt = changeTimeOf(e)
+		line.changedAt, line.hasPurchase = changeTimeOf(e), e.ItemsTotal != nil && *e.ItemsTotal > 0
 		line.shared, line.properties = o.findSharedAmounts(l, e), encodeProperties(e.Properties)
 	}
 	if line.order == "" {
@@ -112,7 +112,7 @@ func (r *lineReader) readSum(tally *ignored.Tally) orderLine {
 		l := &r.line
 		sum.total, sum.discounts = addAmounts(sum.total, l.total), addAmounts(sum.discounts, l.discounts)
 		sum.shared = sharedAmounts{keepIfEqual(sum.shared.total, l.shared.total), keepIfEqual(sum.shared.discounts, l.shared.discounts)}
-		sum.changedAt = sum.changedAt.merge(l.changedAt)
+		sum.changedAt, sum.hasPurchase = sum.changedAt.merge(l.changedAt), sum.hasPurchase || l.hasPurchase
 		if l.at.Before(sum.at) {
 			sum.at = l.at
 		}
@@ -238,14 +238,34 @@ func (o *orderSums) forEachPurchase(do func(orderLine, experiment.Event) error) 
 		d := decoder{r.Record()}
 		d.readPosition()
 		sum := d.readLine()
-		e := o.buildPurchase(sum)
-		e.ID, e.Properties = o.deriveID(sum), decodeProperties(sum.properties)
-		o.target.detachRefund(&e)
-		if err := do(sum, e); err != nil {
+		if err := do(sum, o.buildEvent(sum)); err != nil {
 			return err
 		}
 	}
 	return err
+}
+
+// buildEvent returns the complete event for a sum.
+func (o *orderSums) buildEvent(sum orderLine) experiment.Event {
+	e := o.buildPurchase(sum)
+	e.ID, e.Properties = o.deriveID(sum), decodeProperties(sum.properties)
+	o.target.detachRefund(&e)
+	return e
+}
+
+// offerCancellation adds to Part.Cancellations if the part's last event is a sum whose refunds exceed its purchases.
+func (o *orderSums) offerCancellation(part *Part, sum orderLine) {
+	last := len(part.Events) - 1
+	if e := part.Events[last]; !sum.hasPurchase || e.Order == "" || *e.ItemsTotal >= 0 {
+		return
+	}
+	if sum.total, sum.shared = new(int64), (sharedAmounts{}); sum.discounts != nil {
+		sum.discounts = new(int64)
+	}
+	if part.Cancellations == nil {
+		part.Cancellations = map[int]experiment.Event{}
+	}
+	part.Cancellations[last] = o.buildEvent(sum)
 }
 
 // takeRejection returns the reason why the order of the line at a position was rejected, or "". r is a reader of

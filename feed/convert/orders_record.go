@@ -31,6 +31,7 @@ type orderLine struct {
 	changedAt        changeTime
 	total, discounts *int64
 	shared           sharedAmounts
+	hasPurchase      bool   // the line, or a line of the sum, has a positive total
 	properties       string // the result of encodeProperties
 }
 
@@ -86,7 +87,7 @@ func (l *orderLine) appendTo(b []byte) []byte {
 			b = binary.AppendVarint(b, *amount)
 		}
 	}
-	return append(b, l.properties...)
+	return append(appendBool(b, l.hasPurchase), l.properties...)
 }
 
 // readLine decodes the result of orderLine.appendTo.
@@ -94,7 +95,7 @@ func (d *decoder) readLine() orderLine {
 	l := orderLine{
 		orderKey: orderKey{order: d.readText(), valid: d.readBool(), unit: d.readText(), currency: d.readText(), load: d.readInt(), refund: d.readInt()},
 		position: d.readPosition(), no: d.readInt(), at: time.Unix(d.readInt(), d.readInt()).UTC(), changedAt: changeTime(d.readInt()),
-		total: d.readAmount(), discounts: d.readAmount(), shared: sharedAmounts{d.readAmount(), d.readAmount()},
+		total: d.readAmount(), discounts: d.readAmount(), shared: sharedAmounts{d.readAmount(), d.readAmount()}, hasPurchase: d.readBool(),
 	}
 	l.properties = string(d.rest)
 	return l

@@ -23,6 +23,10 @@ type Part struct {
 
 	ReadAt time.Time // for the rows of a query: a time before the rows were read, which the loader sets
 
+	// Cancellations has a total of 0 for each negative sum in Events that also has positive lines, by the sum's index. The loader
+	// stores that total instead of the sum if the sum has the time of a stored order, because the lines then repeat the whole order.
+	Cancellations map[int]experiment.Event
+
 	Events      []experiment.Event
 	Assignments []experiment.ImportedAssignment
 	Attributes  []experiment.UnitAttributes
@@ -192,6 +196,7 @@ func (p *Plan) Parts(ctx context.Context, size, first int, do func(no int, part 
 		err := p.orders.forEachPurchase(func(sum orderLine, e experiment.Event) error {
 			err := cmp.Or(ctx.Err(), w.flushIfFull())
 			w.part.Events, w.bytes = append(w.part.Events, e), w.bytes+sum.estimateSize()
+			p.orders.offerCancellation(w.part, sum)
 			return err
 		})
 		if err != nil {

@@ -82,3 +82,20 @@ func TestQuery_notesACursorThatMissesChanges(t *testing.T) {
 	b.applyQuery("SELECT * FROM orders", "cursor: created", toPurchases)
 	b.expectContains(b.changeAndRun(`INSERT INTO orders (id) VALUES (1)`, 1), "misses later changes")
 }
+
+func TestSumLines_cancelsAnOrderWhoseReturnsExceedItsPurchases(t *testing.T) {
+	t.Parallel()
+	b := newFixture(t)
+	b.startRunner()
+	b.applyFeed(orders)
+	load := b.newFeedLoader()
+	load(orderLine("excess", "ann:50"), orderLine("exchange", "bob:50"), orderLine("refund", "cat:50"))
+	for _, other := range []string{"other1", "other2"} { // The second file repeats the first, and has one more order.
+		load(orderLine("excess", "ann:50"), orderLine("excess", "ann:-55:12"),
+			orderLine("exchange", "bob:-50:12"), orderLine("exchange", "bob:40:12"),
+			orderLine("refund", "cat:-20"),
+			orderLine("new", "dan:50"), orderLine("new", "dan:-55:12"), orderLine(other, "eve:1"))
+		b.expectQuery(`SELECT * FROM (`+latestTotalSQL+`) totals WHERE order_id NOT LIKE 'other%'`, "excess,0 exchange,5000 refund,5000")
+		b.expectQuery(`SELECT order_id, items_total FROM event WHERE items_total < 0 ORDER BY 1`, "exchange,-1000 new,-500 refund,-2000")
+	}
+}

@@ -58,15 +58,9 @@ func (s *scan) cancelNegativeOrders(ctx context.Context, lines []convert.Line, e
 	if len(orders) == 0 {
 		return nil, nil
 	}
-	placed, err := queryRows[struct{ ID string }](ctx, r.o.Store.DB, placedAtSQL, orders, times)
-	if err != nil {
-		return nil, fmt.Errorf("look up the orders of negative totals: %w", err)
-	} else if len(placed) == 0 {
-		return nil, nil
-	}
-	candidates := map[string]bool{}
-	for _, order := range placed {
-		candidates[order.ID] = true
+	candidates, err := r.findPlacedOrders(ctx, orders, times)
+	if err != nil || len(candidates) == 0 {
+		return nil, err
 	}
 	counts, err := s.countRowsOfOrders(ctx, lines, candidates)
 	if err != nil {
@@ -87,6 +81,38 @@ func (s *scan) cancelNegativeOrders(ctx context.Context, lines []convert.Line, e
 			"if the row is a refund, give the row its own time, or load refunds with a second feed"),
 		describeIDs("order", unknown, "a negative total with the order's time is subtracted as a refund; if the row is the order itself, return a total of 0 instead"),
 	), nil
+}
+
+// cancelNegativeSums replaces the sums of a file's part that describe a stored order by their cancellations; see convert.Part.Cancellations.
+func (r *run) cancelNegativeSums(ctx context.Context, part *convert.Part) error {
+	if len(part.Cancellations) == 0 {
+		return nil
+	}
+	var orders []string
+	var times []time.Time
+	for _, e := range part.Cancellations {
+		orders, times = append(orders, e.Order), append(times, e.OccurredAt)
+	}
+	placed, err := r.findPlacedOrders(ctx, orders, times)
+	for i, e := range part.Cancellations {
+		if placed[e.Order] {
+			part.Events[i] = e
+		}
+	}
+	return err
+}
+
+// findPlacedOrders returns the set of the orders that have a stored total with the given time.
+func (r *run) findPlacedOrders(ctx context.Context, orders []string, times []time.Time) (map[string]bool, error) {
+	rows, err := queryRows[struct{ ID string }](ctx, r.o.Store.DB, placedAtSQL, orders, times)
+	if err != nil {
+		return nil, fmt.Errorf("look up the orders of negative totals: %w", err)
+	}
+	placed := map[string]bool{}
+	for _, order := range rows {
+		placed[order.ID] = true
+	}
+	return placed, nil
 }
 
 // withoutTotal returns the event that the row of e would yield with a total of 0.

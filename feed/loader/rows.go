@@ -46,6 +46,9 @@ func (r *run) writePart(ctx context.Context, part *convert.Part, reload bool, ho
 		if file.IsQuery && to.Events.Discounts != "" {
 			zeroMissingDiscounts(part.Events)
 		}
+		if err := r.cancelNegativeSums(ctx, part); err != nil {
+			return err
+		}
 		return r.o.Rows.StoreFileEvents(ctx, file, part.Events, within)
 	case len(part.Attributes) > 0:
 		return r.o.Rows.Attributes(ctx, part.Attributes, within)
