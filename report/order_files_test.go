@@ -123,3 +123,35 @@ func TestSeries_warnsOfSplitOrdersBesideARemovedMonth(t *testing.T) {
 		t.Errorf("the problems are %q", text)
 	}
 }
+
+// Each buyer is exposed at 13:00 and orders for 50 at 14:07. A second file repeats the order with an earlier time, after the stop.
+func TestOrders_keepTheTimeOfPlacingOfTheirFirstFile(t *testing.T) {
+	t.Parallel()
+	runOnBothEngines(t, func(d *experiment.Definition) { d.Metrics = salesMetrics() }, func(s *story) {
+		date := s.now().Truncate(day).Add(day)
+		s.advanceClock(date.Add(13 * time.Hour).Sub(s.now()))
+		buyers, placed := s.exposeNewUnits("a", 4), date.Add(14*time.Hour+7*time.Minute)
+		s.advanceClock(2 * day)
+		var first, second []experiment.Event
+		for i, row := range []struct {
+			at    time.Time
+			total int64
+		}{{date, 50}, {placed.Add(-2 * time.Hour), 50}, {date, 30}, {date, 0}} {
+			first, second = append(first, newOrder(buyers[i], buyers[i], placed, 50)), append(second, newOrder(buyers[i], buyers[i], row.at, row.total))
+		}
+		s.loadRows(first...)
+		s.advanceClock(time.Hour)
+		s.moveToState(experiment.StateStopped)
+		for range 2 {
+			s.advanceClock(time.Hour)
+			s.loadRows(slices.Clone(second)...)
+			s.advanceClock(time.Hour)
+			for afterStop, want := range map[time.Duration]float64{0: 200, day: 130} {
+				r := testkit.Must(s.ReportWith(s.t.Context(), "button", report.Settings{AfterStop: afterStop}))(s.t).Metrics[0].Results[0]
+				if got := r.Value.Value * float64(r.Units); math.Abs(got-want) > 0.01 {
+					s.t.Errorf("the sales until %v after the stop are %.0f, want %.0f", afterStop, got, want)
+				}
+			}
+		}
+	})
+}

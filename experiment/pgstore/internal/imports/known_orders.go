@@ -47,7 +47,7 @@ func (b eventBatch) listKnownOrders(twins storedTwins) (orders []knownOrder) {
 func (o *knownOrder) sortTotals(stored []twin) {
 	totals := slices.DeleteFunc(slices.Clone(stored), func(t twin) bool { return t.fields.itemsTotal < 0 || t.isFromBrowser })
 	slices.SortFunc(totals, func(a, b twin) int { return a.at.Compare(b.at) })
-	if i := slices.IndexFunc(totals, func(t twin) bool { return t.isVersion || t.isFromAPI() }); i >= 0 && o.isOnlyRow && totals[i].fields.itemsTotal > 0 {
+	if i := o.findFirstReported(totals); i >= 0 && o.isOnlyRow && totals[i].fields.itemsTotal > 0 {
 		if lead := totals[i].at.Sub(o.at); lead > experiment.ClockSkew && lead <= sameDayWithin {
 			o.at = totals[i].at
 		}
@@ -67,6 +67,19 @@ func (o *knownOrder) sortTotals(stored []twin) {
 			o.rows = append(o.rows, t)
 		}
 	}
+}
+
+// findFirstReported returns the index of the total whose time the row must not precede, or -1. totals is in the order of the timestamps. A
+// file's total does not count if the row has another amount and a precise time, because the row can then be the original purchase.
+func (o *knownOrder) findFirstReported(totals []twin) int {
+	if i := slices.IndexFunc(totals, func(t twin) bool { return t.isVersion || t.isFromAPI() }); i >= 0 {
+		return i
+	}
+	i := slices.IndexFunc(totals, func(t twin) bool { return t.fields.eventType == experiment.EventPurchase })
+	if i >= 0 && isPrecise(o.at) && !totals[i].fields.matchAmountsOf(o.row.event) {
+		return -1
+	}
+	return i
 }
 
 const voidedType = "(" + experiment.EventPurchase + ")"
