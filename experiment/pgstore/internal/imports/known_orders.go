@@ -14,6 +14,7 @@ type knownOrder struct {
 	row       eventRow
 	at        time.Time // the time that the row is to have
 	isOnlyRow bool      // the batch has no other total of the order
+	isStored  bool      // an earlier batch has stored the row, which is not among the totals below
 
 	sent     []twin // from the API
 	versions []twin
@@ -35,7 +36,7 @@ func (b eventBatch) listKnownOrders(twins storedTwins) (orders []knownOrder) {
 	}
 	for _, r := range rows {
 		key := orderKey{r.unit, r.event.Order}
-		o := knownOrder{row: r, at: r.event.OccurredAt, isOnlyRow: counts[key] == 1, hasTotals: twins.isCounted[r.id]}
+		o := knownOrder{row: r, at: r.event.OccurredAt, isOnlyRow: counts[key] == 1, isStored: twins.isCounted[r.id], hasTotals: twins.isCounted[r.id]}
 		o.sortTotals(twins.byOrder[key])
 		orders = append(orders, o)
 	}
@@ -70,13 +71,13 @@ func (o *knownOrder) sortTotals(stored []twin) {
 }
 
 // findFirstReported returns the index of the total whose time the row must not precede, or -1. totals is in the order of the timestamps. A
-// file's total does not count if the row has another amount and a precise time, because the row can then be the original purchase.
+// file's total does not count if the row can be the original purchase: the row is already stored, or has another amount and a precise time.
 func (o *knownOrder) findFirstReported(totals []twin) int {
 	if i := slices.IndexFunc(totals, func(t twin) bool { return t.isVersion || t.isFromAPI() }); i >= 0 {
 		return i
 	}
 	i := slices.IndexFunc(totals, func(t twin) bool { return t.fields.eventType == experiment.EventPurchase })
-	if i >= 0 && isPrecise(o.at) && !totals[i].fields.matchAmountsOf(o.row.event) {
+	if o.isStored || i >= 0 && isPrecise(o.at) && !totals[i].fields.matchAmountsOf(o.row.event) {
 		return -1
 	}
 	return i
