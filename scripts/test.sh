@@ -35,10 +35,10 @@ readonly debians='simulation/(lake|versions)' other_debians='^TestExporter_inOth
 readonly browser=inChromium
 
 # QUICK=yes omits these packages and tests, so that CI stays within its time limit on a slow machine. make test-all runs them.
-readonly slow_packages='simulation/(adoption|declarative|endpoints|generated|hosts|quickstart|shop|singlenode)'
+readonly slow_packages='simulation/(adoption|conformance|declarative|endpoints|generated|hosts|quickstart|shop|singlenode|sites|tastes)'
 readonly slow_unit_tests='^Test(Engines_agree|KnownEffects|Runner_tables|Setup_flagSnippetsRun)$'
-readonly slow_cluster_tests='^Test(ApplicationRows|Compat_(final|stored)Results|Console|Layout|Notify|Pgctl|Stranger|TuneApply|World_edges)$'
-readonly slow_server_tests='^Test(Delay|Repository_.*|Rules_fire)$'
+readonly slow_cluster_tests='^Test(ApplicationRows|Compat_(final|stored)Results|Console|Layout|Notify|Pgctl|Stranger|TuneApply|World.*)$'
+readonly slow_server_tests='^Test(Delay|Demo|Repository_.*|Rules_fire)$'
 
 # if_quick prints its first argument if QUICK=yes is set, and otherwise its second argument or a pattern that matches no name.
 if_quick() { if [[ ${QUICK:-} == yes ]]; then echo "$1"; else echo "${2:-^\$}"; fi; }
