@@ -146,7 +146,8 @@ func TestOrders_keepTheTimeOfPlacingOfTheirFirstFile(t *testing.T) {
 			s.advanceClock(time.Hour)
 			s.loadRows(slices.Clone(second)...)
 			s.advanceClock(time.Hour)
-			for afterStop, want := range map[time.Duration]float64{0: 200, day: 130} {
+			for days, want := range []float64{200, 130} {
+				afterStop := time.Duration(days) * day
 				r := testkit.Must(s.ReportWith(s.t.Context(), "button", report.Settings{AfterStop: afterStop}))(s.t).Metrics[0].Results[0]
 				if got := r.Value.Value * float64(r.Units); math.Abs(got-want) > 0.01 {
 					s.t.Errorf("the sales until %v after the stop are %.0f, want %.0f", afterStop, got, want)
