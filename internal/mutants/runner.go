@@ -56,6 +56,8 @@ type runner struct {
 	*module
 	dir     string   // directory for test binaries
 	passing sync.Map // names of the pure suites that are known to pass without a mutant
+
+	compiling sync.Mutex // The compiler uses all CPUs, and several compilers would starve the running tests.
 }
 
 // selectSuites returns the suites that should detect a mutant, in the order in which to run them.
@@ -69,7 +71,7 @@ func (r *runner) selectSuites(m mutant) ([]suite, error) {
 		}
 	}
 	pkg, err := r.findPackage(m.killedBy)
-	return []suite{{name: m.killedBy, pkg: pkg, run: "^" + m.killedBy + "$", timeout: 2 * time.Minute, live: true}}, err
+	return []suite{{name: m.killedBy, pkg: pkg, run: "^" + m.killedBy + "$", timeout: 5 * time.Minute, live: true}}, err
 }
 
 // verdict is the result of testing one mutant.
@@ -146,21 +148,38 @@ func (r *runner) writeOverlay(m mutant, dir string) (string, error) {
 	return overlay, errors.Join(err, os.WriteFile(mutated, []byte(changed), 0o600), os.WriteFile(overlay, text, 0o600))
 }
 
-// runSuite compiles a suite into dir and runs it. overlay is the result of writeOverlay, or "" to test without a mutant.
-// runSuite returns the failed test, or "" if the suite passed.
-func (r *runner) runSuite(ctx context.Context, s suite, dir, overlay string) (string, error) {
+// compileTests returns the test binary of a package. All mutants share the binary that has no overlay.
+func (r *runner) compileTests(ctx context.Context, pkg, dir, overlay string) (string, error) {
+	r.compiling.Lock()
+	defer r.compiling.Unlock()
 	binary := filepath.Join(dir, "suite.test")
-	compile := exec.CommandContext(ctx, "go", "test", "-vet=off", "-c", "-o", binary, "-overlay", overlay, "-ldflags=-s -w", s.pkg)
+	if overlay == "" {
+		binary = filepath.Join(r.dir, "baseline", pkg, "suite.test")
+		if _, err := os.Stat(binary); err == nil {
+			return binary, nil
+		}
+	}
+	compile := exec.CommandContext(ctx, "go", "test", "-vet=off", "-c", "-o", binary, "-overlay", overlay, "-ldflags=-s -w", pkg)
 	compile.Dir = r.root
 	if out, err := compile.CombinedOutput(); err != nil {
-		return "", errors.Join(ctx.Err(), fmt.Errorf("compile tests of %s: %w\n%s", s.pkg, err, out))
+		return "", errors.Join(ctx.Err(), fmt.Errorf("compile tests of %s: %w\n%s", pkg, err, out))
+	}
+	return binary, nil
+}
+
+// runSuite compiles a suite and runs it. overlay is the result of writeOverlay, or "" to test without a mutant.
+// runSuite returns the failed test, or "" if the suite passed.
+func (r *runner) runSuite(ctx context.Context, s suite, dir, overlay string) (string, error) {
+	binary, err := r.compileTests(ctx, s.pkg, dir, overlay)
+	if err != nil {
+		return "", err
 	}
 	args := []string{"-test.run", s.run, "-test.failfast", "-test.timeout", s.timeout.String()}
 	cmd := exec.CommandContext(ctx, binary, append(args, s.args...)...)
 	cmd.Dir = filepath.Join(r.root, s.pkg)
 	var out bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &out, &out
-	err := cmd.Run()
+	err = cmd.Run()
 	if _, failed := errors.AsType[*exec.ExitError](err); failed && ctx.Err() == nil {
 		return findFailedTest(s, out.String()), nil
 	}
