@@ -2,6 +2,7 @@ package report_test
 
 import (
 	"net/url"
+	"slices"
 	"testing"
 	"time"
 
@@ -82,4 +83,35 @@ func TestDateRange_parses(t *testing.T) {
 			t.Errorf("the daily history accepts %s", query)
 		}
 	}
+}
+
+// An import that has only dates puts every exposure at midnight, so each window ends exactly with a day.
+func TestWindow_isClosedAtItsEnd(t *testing.T) {
+	t.Parallel()
+	withWindows := func(d *experiment.Definition) {
+		withFunnel(d)
+		d.Metrics = append(d.Metrics, experiment.Metric{Key: "buyers", Kind: experiment.MetricConversion, Event: experiment.EventPurchase, Window: &experiment.Window{ToHours: 24}})
+		d.Metrics[0].Window = d.Metrics[1].Window
+	}
+	runOnBothEngines(t, withWindows, func(s *story) {
+		midnight := s.now().Truncate(day).Add(day)
+		s.advanceClock(midnight.Sub(s.now()))
+		s.enterFunnel(s.exposeNewUnits("a", 10), s.exposeNewUnits("b", 10))
+		s.advanceClock(2 * day)
+		end := midnight.Add(day)
+		for to, want := range map[time.Time]int64{end.Add(-time.Microsecond): 0, end: 10} {
+			r := testkit.Must(s.ReportWith(s.t.Context(), "button", report.Settings{DateRange: content.DateRange{To: to}, Days: 1}))(s.t)
+			for _, m := range r.Metrics {
+				if got := m.Results[0]; got.Units != want || got.Converted != want/2 {
+					s.t.Errorf("until %v, %s has %d of %d units, want half of %d", to, m.Metric, got.Converted, got.Units, want)
+				}
+			}
+		}
+		for _, m := range testkit.Must(s.History(s.t.Context(), "button", content.HistoryQuery{}))(s.t).Metrics {
+			i := slices.IndexFunc(m.Days, func(d content.MetricDay) bool { return d.Date == midnight.Format(time.DateOnly) })
+			if i < 0 || m.Days[i].Results[0].Units != 10 || m.Days[i].Results[0].Value.Value != 0.5 {
+				s.t.Errorf("the history of %s is %+v, want half of 10 units on the day of the exposure", m.Metric, m.Days)
+			}
+		}
+	})
 }

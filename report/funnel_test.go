@@ -77,7 +77,7 @@ func TestFunnel_firstStepBeforeExposure(t *testing.T) {
 	t.Parallel()
 	s := newStory(t, withFunnel)
 	s.exposeNewUnits("a", 5)
-	s.advanceClock(time.Hour)
+	s.advanceClock(time.Hour + time.Second)
 	id := s.exposeNewUnits("a", 1)[0]
 	s.importEvents(t, newRoundsEvent(id, s.now().Add(-time.Second), 1), purchase(id, s.now(), 100, "EUR"))
 	s.advanceClock(12 * time.Hour)

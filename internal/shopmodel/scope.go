@@ -49,9 +49,10 @@ func (s Scope) selects(exposedAt time.Time) bool {
 	return !isAfterStop && !exposedAt.Before(s.From) && s.includes(exposedAt)
 }
 
-// hasClosed reports whether a window with this end has closed. Live results wait for the next full hour.
+// hasClosed reports whether a window with this end has closed. A window can end together with the date range. Live results wait for the next
+// full hour.
 func (s Scope) hasClosed(end time.Time) bool {
-	return s.includes(end) && !end.After(s.Now.Truncate(time.Hour))
+	return (s.includes(end) || end.Equal(s.To) && s.includes(end.Add(-time.Nanosecond))) && !end.After(s.Now.Truncate(time.Hour))
 }
 
 // Units returns the units that a report counts.

@@ -87,7 +87,7 @@ func periodSQL(q *Query, s Scope, c eventFilter, at string) string {
 	case s.periodStarts == nil:
 		return `0`
 	case c.maturesAfter > 0:
-		entered = `exposed + ` + q.Arg(c.maturesAfter, "interval")
+		entered = `exposed + ` + q.Arg(lastMomentOf(c.maturesAfter), "interval")
 	}
 	return bucketSQL(q, entered, s.periodStarts, "timestamptz")
 }

@@ -43,8 +43,8 @@ func stepsSQL(q *Query, s Scope, m experiment.Metric) string {
 	window, closed, entered := "", "", `greatest(exposed, reached)`
 	if m.Window != nil {
 		length := analysis.Hours(m.Window.ToHours)
-		plusLength := ` + ` + q.Arg(length, "interval")
-		window, entered = ` AND e.occurred_at < s.began`+plusLength, `greatest(exposed, began)`+plusLength
+		plusLastMoment := ` + ` + q.Arg(lastMomentOf(length), "interval")
+		window, entered = ` AND e.occurred_at <= s.began`+plusLastMoment, `greatest(exposed, began)`+plusLastMoment
 		closed = ` HAVING greatest(min(exposed), min(occurred_at)) < ` + q.Arg(s.WindowCutoff(length), "timestamptz")
 	}
 	var with, reached []string

@@ -136,7 +136,7 @@ func accumulateCounts(rows []countsRow, periods int) [][]analysis.Count {
 func (s Scope) MatureSoFar(ctx context.Context, window time.Duration, starts []time.Time) ([][]analysis.Count, error) {
 	q := s.query()
 	sql := `
-SELECT ` + bucketSQL(q, exposedSQL+` + `+q.Arg(window, "interval"), starts, "timestamptz") + ` AS period, a.treatment, a.version, count(*) AS exposed
+SELECT ` + bucketSQL(q, exposedSQL+` + `+q.Arg(lastMomentOf(window), "interval"), starts, "timestamptz") + ` AS period, a.treatment, a.version, count(*) AS exposed
 ` + fromExposedSQL(q, s) + isMatureSQL(q, s, window) + `
 GROUP BY 1, 2, 3`
 	rows, err := collect[countsRow](ctx, q, "count units by the day on which their metric window ended", sql)

@@ -40,8 +40,7 @@ func (l InterimSource) Through(exposedUntil, eventsUntil time.Time) analysis.Sou
 
 func (l InterimSource) through(exposedUntil, eventsUntil time.Time) Scope {
 	s := l.Scope
-	// A metric window excludes its end, so a window that ends exactly at eventsUntil is complete.
-	s.exposedUntil, s.until, s.Horizon = &exposedUntil, &eventsUntil, eventsUntil.Add(time.Microsecond)
+	s.exposedUntil, s.until, s.Horizon = &exposedUntil, &eventsUntil, eventsUntil
 	return s
 }
 

@@ -163,12 +163,15 @@ func cellSQL(q *Query, strata analysis.Strata, assignment string) string {
 }
 
 // WindowCutoff returns the cutoff for a window of the given length: the window has closed for the units that were exposed
-// before the cutoff. While a run continues, a window whose length is a multiple of an hour closes only at the next full
-// hour, so that the results of repeated requests agree.
+// before the cutoff. A window excludes its end, so a window that ends exactly at the horizon has closed. While a run continues, a
+// window whose length is a multiple of an hour closes only at the next full hour, so that the results of repeated requests agree.
 func (s Scope) WindowCutoff(window time.Duration) time.Time {
 	end := s.Horizon
 	if s.until == nil && s.asOf == nil && window%time.Hour == 0 {
 		end = end.Truncate(time.Hour)
 	}
-	return end.Add(-window)
+	return end.Add(-lastMomentOf(window))
 }
+
+// lastMomentOf returns the offset of a window's last microsecond. The unit joins the results of the period that has this moment.
+func lastMomentOf(window time.Duration) time.Duration { return window - time.Microsecond }

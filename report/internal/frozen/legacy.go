@@ -114,7 +114,13 @@ func (s legacySource) Counts(ctx context.Context) ([]analysis.Count, error) {
 }
 
 func (s legacySource) Mature(ctx context.Context, window time.Duration) ([]analysis.Count, error) {
-	return s.countBefore(ctx, new(s.WindowCutoff(window)))
+	return s.countBefore(ctx, s.findFirstOpenHour(window))
+}
+
+// findFirstOpenHour returns the time from which the stored hours of exposure have open windows. The last microsecond before Scope.WindowCutoff
+// can begin an hour, whose later units have open windows.
+func (s legacySource) findFirstOpenHour(window time.Duration) *time.Time {
+	return new(s.WindowCutoff(window).Add(-time.Microsecond))
 }
 
 func (s legacySource) countBefore(ctx context.Context, cutoff *time.Time) ([]analysis.Count, error) {
@@ -129,7 +135,7 @@ GROUP BY 1, 2 ORDER BY 1, 2`, s.Run, cutoff) // CollectRows returns the error.
 // locate returns the number under which m is stored, and the hour of exposure from which its units do not count, if any.
 func (s legacySource) locate(m experiment.Metric) (number int, cutoff *time.Time) {
 	if s.waitsForWindow(m) {
-		cutoff = new(s.WindowCutoff(analysis.Hours(m.Window.ToHours)))
+		cutoff = s.findFirstOpenHour(analysis.Hours(m.Window.ToHours))
 	}
 	return slices.IndexFunc(s.spec.Metrics, func(o experiment.Metric) bool { return o.Key == m.Key }), cutoff
 }

@@ -141,7 +141,7 @@ FROM xpd_members WHERE own`)
 
 // Mature implements analysis.Source. It counts the exposed units whose metric window has ended.
 func (s source) Mature(ctx context.Context, window time.Duration) ([]analysis.Count, error) {
-	before := s.r.Events.WindowCutoff(window).Add(window).UnixMicro() - window.Microseconds()
+	before := s.r.Events.WindowCutoff(window).UnixMicro()
 	return s.r.queryCounts(ctx, `SELECT treatment, version, 0, count(), 0, 0, 0 `+s.fromUnitsSQL()+` AND exposed < `+itoa(before))
 }
 

@@ -1,4 +1,4 @@
--- $3 = 1h0m0s, $7 = -24h0m0s, $8 = -24h0m0s, $9 = -2160h0m0s, $10 = 5m0s, $11 = -24h0m0s, $12 = 999.999ms, $13 = 5m0s, $14 = 1ms, $15 = 999.999ms, $16 = 5m0s, $17 = -24h0m0s, $18 = -2160h0m0s, $19 = -24h0m0s, $20 = -336h0m0s
+-- $3 = 59m59.999999s, $7 = -24h0m0s, $8 = -24h0m0s, $9 = -2160h0m0s, $10 = 5m0s, $11 = -24h0m0s, $12 = 999.999ms, $13 = 5m0s, $14 = 1ms, $15 = 999.999ms, $16 = 5m0s, $17 = -24h0m0s, $18 = -2160h0m0s, $19 = -24h0m0s, $20 = -336h0m0s
 SELECT treatment AS cell, width_bucket(exposed + $3::interval, $4::timestamptz[]) AS period, concat_ws(',', sum(z0), sum(z1), sum(z2), sum(z3), sum(z4), sum(z5), sum(z0 * z0), sum(z0 * z1), sum(z0 * z2), sum(z0 * z3), sum(z0 * z4), sum(z0 * z5), sum(z1 * z1), sum(z1 * z2), sum(z1 * z3), sum(z1 * z4), sum(z1 * z5), sum(z2 * z2), sum(z2 * z3), sum(z2 * z4), sum(z2 * z5), sum(z3 * z3), sum(z3 * z4), sum(z3 * z5), sum(z4 * z4), sum(z4 * z5), sum(z5 * z5)) AS moments
 FROM (SELECT unit_key, treatment, exposed, least(recent, 2000000000)::bigint AS z0, least(events, 1)::bigint AS z1, least(events, 2000000000)::bigint AS z2, floor(sqrt(least(events, 2000000000) * 10000))::bigint AS z3, least(greatest(amount, -2000000000), 2000000000)::bigint AS z4, floor(sqrt(greatest(least(greatest(amount, -2000000000), 2000000000), 0) * 100))::bigint AS z5 FROM (
     SELECT unit_key, treatment, exposed, count(*) FILTER (WHERE is_counted) AS events, least(greatest(sum(amount), -9e15), 9e15)::bigint AS amount,
@@ -71,7 +71,7 @@ FROM (SELECT unit_key, treatment, exposed, least(recent, 2000000000)::bigint AS 
 WHERE exposed < $2::timestamptz
 GROUP BY 1, 2;
 
--- $3 = 1h0m0s, $5 = rounds, $6 = -336h0m0s, $7 = -1m0s, $8 = rounds, $9 = -336h0m0s, $10 = -1m0s, $13 = 5m0s, $14 = 999.999ms, $15 = 5m0s, $16 = -1m0s
+-- $3 = 59m59.999999s, $5 = rounds, $6 = -336h0m0s, $7 = -1m0s, $8 = rounds, $9 = -336h0m0s, $10 = -1m0s, $13 = 5m0s, $14 = 999.999ms, $15 = 5m0s, $16 = -1m0s
 SELECT period, sign, treatment AS cell, currency, coalesce(sum(counted), 0)::bigint AS counted, count(*) FILTER (WHERE acted) AS converted,
   coalesce(sum(amount), 0)::text AS sum, coalesce(sum(amount * amount), 0)::text AS squares, count(*) FILTER (WHERE is_capped) AS capped,
   coalesce(sum(volume), 0)::text AS exact_volume, coalesce(sum(unsigned), 0)::text AS exact_unsigned,
@@ -116,7 +116,7 @@ FROM (
                         WHERE a.run_id = $1) s) a
                     WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
                   WHERE e.type = $8::text AND e.occurred_at >= a.exposed + $9::interval) seen WHERE NOT late AND occurred_at >= exposed + $10::interval) e ON e.unit_key = s.unit_key AND e.treatment = s.treatment
-              WHERE (e.occurred_at >= s.reached OR e.occurred_at = date_bin('1 second', s.reached, 'epoch')) AND e.occurred_at < s.began + $3::interval AND array_position(s.used, e.id) IS NULL
+              WHERE (e.occurred_at >= s.reached OR e.occurred_at = date_bin('1 second', s.reached, 'epoch')) AND e.occurred_at <= s.began + $3::interval AND array_position(s.used, e.id) IS NULL
               GROUP BY s.unit_key, s.treatment, s.exposed, s.reached, s.began, s.used), step3 AS (
               SELECT s.unit_key, s.treatment, s.exposed, greatest(s.reached, min(e.occurred_at)) AS reached, s.began, bool_and(e.unsigned) AS unsigned,
                 array_cat(s.used, NULL::uuid[]) AS used
@@ -180,7 +180,7 @@ FROM (
                         WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)) told) told
                     WHERE true AND decided0) purchase) judged
                 WHERE fate = 'counts' AND stands AND NOT cancelled) e ON e.unit_key = s.unit_key AND e.treatment = s.treatment
-              WHERE (e.occurred_at >= s.reached OR e.occurred_at = date_bin('1 second', s.reached, 'epoch')) AND e.occurred_at < s.began + $3::interval
+              WHERE (e.occurred_at >= s.reached OR e.occurred_at = date_bin('1 second', s.reached, 'epoch')) AND e.occurred_at <= s.began + $3::interval
               GROUP BY s.unit_key, s.treatment, s.exposed, s.reached, s.began, s.used) SELECT unit_key, treatment, 1 AS step, greatest(exposed, began) + $3::interval AS entered, unsigned FROM step1 UNION ALL SELECT unit_key, treatment, 2 AS step, greatest(exposed, began) + $3::interval AS entered, unsigned FROM step2 UNION ALL SELECT unit_key, treatment, 3 AS step, greatest(exposed, began) + $3::interval AS entered, unsigned FROM step3) taken) taken
         WINDOW past AS (PARTITION BY unit_key, treatment ORDER BY step)) did, (VALUES (1), (-1)) change (sign)
       WHERE (sign = 1 OR ends IS NOT NULL) AND begins IS DISTINCT FROM ends) unit) unit

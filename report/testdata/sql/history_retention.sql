@@ -1,4 +1,4 @@
--- $2 = 36h0m0s
+-- $2 = 35h59m59.999999s
 SELECT width_bucket(greatest(a.exposed_at, a.assigned_at) + $2::interval, $3::timestamptz[]) AS period, a.treatment, a.version, count(*) AS exposed
 FROM (
   SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
@@ -7,7 +7,7 @@ FROM (
   WHERE a.run_id = $1) a WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1) AND greatest(a.exposed_at, a.assigned_at) < $4::timestamptz
 GROUP BY 1, 2, 3;
 
--- $3 = 36h0m0s, $5 = rounds, $6 = -2160h0m0s, $7 = -2160h0m0s, $8 = -24h0m0s, $10 = -336h0m0s
+-- $3 = 35h59m59.999999s, $5 = rounds, $6 = -2160h0m0s, $7 = -2160h0m0s, $8 = -24h0m0s, $10 = -336h0m0s
 SELECT treatment AS cell, width_bucket(exposed + $3::interval, $4::timestamptz[]) AS period, concat_ws(',', sum(z0), sum(z1), sum(z2), sum(z3), sum(z4), sum(z5), sum(z0 * z0), sum(z0 * z1), sum(z0 * z2), sum(z0 * z3), sum(z0 * z4), sum(z0 * z5), sum(z1 * z1), sum(z1 * z2), sum(z1 * z3), sum(z1 * z4), sum(z1 * z5), sum(z2 * z2), sum(z2 * z3), sum(z2 * z4), sum(z2 * z5), sum(z3 * z3), sum(z3 * z4), sum(z3 * z5), sum(z4 * z4), sum(z4 * z5), sum(z5 * z5)) AS moments
 FROM (SELECT unit_key, treatment, exposed, least(recent, 2000000000)::bigint AS z0, least(events, 1)::bigint AS z1, least(events, 2000000000)::bigint AS z2, floor(sqrt(least(events, 2000000000) * 10000))::bigint AS z3, least(greatest(amount, -2000000000), 2000000000)::bigint AS z4, floor(sqrt(greatest(least(greatest(amount, -2000000000), 2000000000), 0) * 100))::bigint AS z5 FROM (
     SELECT unit_key, treatment, exposed, count(*) FILTER (WHERE is_counted) AS events, least(greatest(sum(amount), -9e15), 9e15)::bigint AS amount,
@@ -33,7 +33,7 @@ FROM (SELECT unit_key, treatment, exposed, least(recent, 2000000000)::bigint AS 
 WHERE exposed < $2::timestamptz
 GROUP BY 1, 2;
 
--- $2 = rounds, $3 = -336h0m0s, $5 = 12h0m0s, $6 = 36h0m0s, $7 = 36h0m0s, $9 = rounds, $10 = -2160h0m0s, $11 = -2160h0m0s, $12 = -24h0m0s, $14 = -336h0m0s
+-- $2 = rounds, $3 = -336h0m0s, $5 = 12h0m0s, $6 = 36h0m0s, $7 = 35h59m59.999999s, $9 = rounds, $10 = -2160h0m0s, $11 = -2160h0m0s, $12 = -24h0m0s, $14 = -336h0m0s
 SELECT period, sign, treatment AS cell, currency, coalesce(sum(counted), 0)::bigint AS counted, count(*) FILTER (WHERE acted) AS converted,
   coalesce(sum(amount), 0)::text AS sum, coalesce(sum(amount * amount), 0)::text AS squares, count(*) FILTER (WHERE is_capped) AS capped,
   coalesce(sum(volume), 0)::text AS exact_volume, coalesce(sum(unsigned), 0)::text AS exact_unsigned,

@@ -71,7 +71,7 @@ FROM (SELECT unit_key, treatment, exposed, least(recent, 2000000000)::bigint AS 
 WHERE exposed < $2::timestamptz
 GROUP BY 1, 2;
 
--- $2 = 1h0m0s, $4 = rounds, $5 = -336h0m0s, $6 = -1m0s, $7 = rounds, $8 = -336h0m0s, $9 = -1m0s, $12 = 5m0s, $13 = 999.999ms, $14 = 5m0s, $15 = -1m0s, $18 = 5m0s, $19 = 999.999ms, $20 = 5m0s, $21 = -1m0s
+-- $2 = 59m59.999999s, $4 = rounds, $5 = -336h0m0s, $6 = -1m0s, $7 = rounds, $8 = -336h0m0s, $9 = -1m0s, $12 = 5m0s, $13 = 999.999ms, $14 = 5m0s, $15 = -1m0s, $18 = 5m0s, $19 = 999.999ms, $20 = 5m0s, $21 = -1m0s
 SELECT period, treatment AS cell, currency, coalesce(sum(counted), 0)::bigint AS counted, count(*) FILTER (WHERE acted) AS converted,
   coalesce(sum(amount), 0)::text AS sum, coalesce(sum(amount * amount), 0)::text AS squares, count(*) FILTER (WHERE is_capped) AS capped,
   coalesce(sum(volume), 0)::text AS exact_volume, coalesce(sum(unsigned), 0)::text AS exact_unsigned,
@@ -115,7 +115,7 @@ FROM (
                     WHERE a.run_id = $1) s) a
                 WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
               WHERE e.type = $7::text AND e.occurred_at >= a.exposed + $8::interval) seen WHERE NOT late AND occurred_at >= exposed + $9::interval) e ON e.unit_key = s.unit_key AND e.treatment = s.treatment
-          WHERE (e.occurred_at >= s.reached OR e.occurred_at = date_bin('1 second', s.reached, 'epoch')) AND e.occurred_at < s.began + $2::interval AND array_position(s.used, e.id) IS NULL
+          WHERE (e.occurred_at >= s.reached OR e.occurred_at = date_bin('1 second', s.reached, 'epoch')) AND e.occurred_at <= s.began + $2::interval AND array_position(s.used, e.id) IS NULL
           GROUP BY s.unit_key, s.treatment, s.exposed, s.reached, s.began, s.used), step3 AS (
           SELECT s.unit_key, s.treatment, s.exposed, greatest(s.reached, min(e.occurred_at)) AS reached, s.began, bool_and(e.unsigned) AS unsigned,
             array_cat(s.used, NULL::uuid[]) AS used
@@ -179,7 +179,7 @@ FROM (
                     WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)) told) told
                 WHERE true AND decided0) purchase) judged
             WHERE fate = 'counts' AND stands AND NOT cancelled) e ON e.unit_key = s.unit_key AND e.treatment = s.treatment
-          WHERE (e.occurred_at >= s.reached OR e.occurred_at = date_bin('1 second', s.reached, 'epoch')) AND e.occurred_at < s.began + $2::interval
+          WHERE (e.occurred_at >= s.reached OR e.occurred_at = date_bin('1 second', s.reached, 'epoch')) AND e.occurred_at <= s.began + $2::interval
           GROUP BY s.unit_key, s.treatment, s.exposed, s.reached, s.began, s.used) SELECT unit_key, treatment, 1 AS step, greatest(exposed, began) + $2::interval AS entered, unsigned FROM step1 UNION ALL SELECT unit_key, treatment, 2 AS step, greatest(exposed, began) + $2::interval AS entered, unsigned FROM step2 UNION ALL SELECT unit_key, treatment, 3 AS step, greatest(exposed, began) + $2::interval AS entered, unsigned FROM step3) taken
       GROUP BY unit_key, treatment
       UNION ALL
