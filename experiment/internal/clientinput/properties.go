@@ -7,16 +7,17 @@ import (
 	"slices"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/property"
 )
 
 // itemProperty is the property that identifies an item for recommendations.
 const itemProperty = "item"
 
-// isLongID reports whether v is an integer that overflowed int64 and was rounded to a float, which would merge
-// neighboring IDs.
-func isLongID(v experiment.Value, text json.RawMessage) bool {
-	_, rounded := v.Any().(float64)
-	return rounded && len(bytes.Trim(text, "0123456789")) == 0
+// isLongID reports whether a property is an integer beyond int64 that must stay text, because a float would merge neighboring IDs. Some
+// encoders print large floats as integers, so a float that prints back identically stays a number, unless it names an item.
+func isLongID(name string, v experiment.Value, text json.RawMessage) bool {
+	number, isFloat := v.Any().(float64)
+	return isFloat && len(bytes.Trim(text, "-0123456789")) == 0 && (name == itemProperty || property.Format(number) != string(text))
 }
 
 // Properties parses the properties of an event. A null property counts as absent, and invalid properties are dropped
@@ -33,7 +34,7 @@ func Properties(in map[string]json.RawMessage) (map[string]experiment.Value, Dro
 		case string(text) == "null":
 		case !ok:
 			invalid = append(invalid, &experiment.InvalidError{Field: "properties." + name, Reason: "must be a string, a 64-bit number or a boolean"})
-		case name == itemProperty && isLongID(v, text):
+		case isLongID(name, v, text):
 			parsed[name] = experiment.StringValue(string(text))
 		default:
 			parsed[name] = v
