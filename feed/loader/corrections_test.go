@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -101,7 +102,8 @@ func (b *fixture) expectOrder(order, want string) {
 // orderLine turns "ann:100" or "ann:100:11" into a line. The last part is the hour, by default 10.
 func orderLine(order, row string) string {
 	parts := append(strings.Split(row, ":"), "10")
-	return fmt.Sprintf("%s,%s,2026-01-01T%s:00:00Z,%s", order, parts[0], parts[2], parts[1])
+	hour, _ := strconv.Atoi(parts[2])
+	return fmt.Sprintf("%s,%s,%s,%s", order, parts[0], time.Date(2026, time.January, 1, hour, 0, 0, 0, time.UTC).Format(time.RFC3339), parts[1])
 }
 
 func TestOrders_lastLoadWins(t *testing.T) {
@@ -112,6 +114,8 @@ func TestOrders_lastLoadWins(t *testing.T) {
 		{"total-returns-in-one-file", "ann:100 ann:60 ann:100", "ann=100", "are not added up"},
 		{"history-is-loaded-again", "ann:100 ann:60 | ann:100 ann:60", "ann=60", "are not added up"},
 		{"later-timestamp-wins", "ann:100 | ann:60:11 | ann:100", "ann=60", ""},
+		{"earlier-row-is-overruled", "ann:100:11 | ann:60:-30", "ann=100", "older than the order's stored total"},
+		{"earlier-row-moves-the-placing", "ann:100:11 | ann:100:-30", "ann=100", "older than the order's stored total"},
 		{"old-cancellation-stays-old", "ann:0 | ann:100:11 | ann:0", "ann=100", ""},
 		{"cancellation-stays", "ann:100 | ann:0 | ann:100", "ann=0", "a cancellation with the same timestamp"},
 		{"buyer-changes", "ann:100 | ben:100", "ben=100", ""},

@@ -34,6 +34,8 @@ const (
 		"if the order has changed back to an earlier total, load the file again after the restore"
 	placingTimeWarning = "the row has the stored total with a later time, but the order keeps its time of placing; " +
 		"if the earlier time was wrong, load the file again with the order's time as --changed-at-column, or as a feed's changed_at"
+	earlierRowWarning = "the row is older than the order's stored total, so the stored total still applies, and the order counts from its earliest row; " +
+		"if the row is a correction, load the file again with the order's time as --changed-at-column, or as a feed's changed_at"
 	stoppedRunWarning = "the correction applies from now, so stopped experiments keep the earlier total and buyer; " +
 		"if the earlier load was wrong, load the file again with the order's time as --changed-at-column, or as a feed's changed_at"
 )
@@ -256,6 +258,14 @@ func (o *fileOrder) changesOnlyTime() bool {
 	return row.id != o.stored[0].id && row.hasSameAmount(o.stored[0]) && row.OccurredAt.Sub(o.stored[0].OccurredAt) > experiment.ClockSkew
 }
 
+// precedesStoredTotal reports whether the last row is new, and is too old to correct a stored total. xpd cannot tell such a correction from
+// the original purchase, which a backfill can load after its correction.
+func (o *fileOrder) precedesStoredTotal() bool {
+	return o.findStoredType() == "" && slices.ContainsFunc(o.stored, func(t orderTotal) bool {
+		return t.eventType == experiment.EventPurchase && t.OccurredAt.Sub(o.lastRow().OccurredAt) > experiment.ClockSkew
+	})
+}
+
 // correctOrders moves orders to their corrected buyers. The result has the numbers of corrected orders and any warnings.
 func correctOrders(
 	ctx context.Context, tx pgx.Tx, events []experiment.Event, file EventFile, now time.Time,
@@ -269,7 +279,7 @@ func correctOrders(
 		return rest, result, err
 	}
 	var moved, changed, undated []*fileOrder
-	var ambiguous, unrestorable, cancelled, retimed []string
+	var ambiguous, unrestorable, cancelled, retimed, earlier []string
 	orders, outdated := rest.skipOutdated(orders)
 	for _, o := range orders {
 		switch {
@@ -291,10 +301,13 @@ func correctOrders(
 		if o.moves || c.changed && o.repeatsStoredTime() {
 			undated = append(undated, o)
 		}
-		if c.cancelled {
+		switch {
+		case c.cancelled:
 			cancelled = append(cancelled, o.Order)
-		} else if o.changesOnlyTime() {
+		case o.changesOnlyTime():
 			retimed = append(retimed, o.Order)
+		case !c.changed && o.precedesStoredTotal():
+			earlier = append(earlier, o.Order)
 		}
 	}
 	refunded, err := findRefundedOrders(ctx, tx, changed)
@@ -317,6 +330,7 @@ func correctOrders(
 			"to restore the order, void the other buyer's purchase and give the row a later timestamp"),
 		describeOrders(duplicateIDs, "the file has the order ID under several units, so each unit has its own order, and xpd corrected no buyers in this batch"),
 		describeOrders(ambiguous, ambiguousBuyerWarning), describeOrders(archived, archivedOrderWarning), describeOrders(retimed, placingTimeWarning),
+		describeOrders(earlier, earlierRowWarning),
 		describeOrders(cancelled, "a cancellation with the same timestamp still applies; to undo the cancellation, give the row a later timestamp"),
 		describeOrders(leftBehind, "the earlier buyer keeps refunds or purchases that were sent through the API; send the refunds again with the new buyer"),
 	)
