@@ -49,7 +49,11 @@ func (r *run) writePart(ctx context.Context, part *convert.Part, reload bool, ho
 		if err := r.cancelNegativeSums(ctx, part); err != nil {
 			return err
 		}
-		return r.o.Rows.StoreFileEvents(ctx, file, part.Events, within)
+		remarks, err := r.dateSumsByStoredOrders(ctx, part.Events)
+		if err != nil {
+			return err
+		}
+		return r.o.Rows.StoreFileEvents(ctx, file, part.Events, withRemarks(within, remarks))
 	case len(part.Attributes) > 0:
 		return r.o.Rows.Attributes(ctx, part.Attributes, within)
 	case len(part.Assignments) > 0:
@@ -64,6 +68,17 @@ func (r *run) writePart(ctx context.Context, part *convert.Part, reload bool, ho
 			return r.table().insert(ctx, tx, part, r.o.Store.Now())
 		})
 	})
+}
+
+// withRemarks adds remarks to the result that within gets from the store.
+func withRemarks(within pgstore.Around, remarks []string) pgstore.Around {
+	return func(ctx context.Context, tx pgx.Tx, store func() (experiment.ImportResult, error)) error {
+		return within(ctx, tx, func() (experiment.ImportResult, error) {
+			result, err := store()
+			result.Remarks = append(result.Remarks, remarks...)
+			return result, err
+		})
+	}
 }
 
 // prepareDestination registers the feed's attribute names or creates its tables, once per run.
