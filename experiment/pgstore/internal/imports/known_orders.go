@@ -14,6 +14,7 @@ type knownOrder struct {
 	row       eventRow
 	at        time.Time // the time that the row is to have
 	isOnlyRow bool      // the batch has no other total of the order
+	otherAt   time.Time // the earliest time of those other totals
 	isStored  bool      // an earlier batch has stored the row, which is not among the totals below
 
 	sent     []twin // from the API
@@ -27,16 +28,22 @@ type knownOrder struct {
 // listKnownOrders returns the totals of the batch whose orders have stored events.
 func (b eventBatch) listKnownOrders(twins storedTwins) (orders []knownOrder) {
 	var rows []eventRow
-	counts := map[orderKey]int{}
+	byOrder := map[orderKey][]eventRow{}
 	for _, r := range b.rows {
 		if key := (orderKey{r.unit, r.event.Order}); tables.IsOrderTotal(r.event) && twins.byOrder[key] != nil {
 			rows = append(rows, r)
-			counts[key]++
+			byOrder[key] = append(byOrder[key], r)
 		}
+	}
+	for _, ofOrder := range byOrder {
+		slices.SortFunc(ofOrder, func(a, b eventRow) int { return a.event.OccurredAt.Compare(b.event.OccurredAt) })
 	}
 	for _, r := range rows {
 		key := orderKey{r.unit, r.event.Order}
-		o := knownOrder{row: r, at: r.event.OccurredAt, isOnlyRow: counts[key] == 1, isStored: twins.isCounted[r.id], hasTotals: twins.isCounted[r.id]}
+		o := knownOrder{row: r, at: r.event.OccurredAt, isOnlyRow: true, isStored: twins.isCounted[r.id], hasTotals: twins.isCounted[r.id]}
+		if i := slices.IndexFunc(byOrder[key], func(other eventRow) bool { return other.event != r.event }); i >= 0 {
+			o.isOnlyRow, o.otherAt = false, byOrder[key][i].event.OccurredAt
+		}
 		o.sortTotals(twins.byOrder[key])
 		orders = append(orders, o)
 	}
@@ -44,11 +51,12 @@ func (b eventBatch) listKnownOrders(twins storedTwins) (orders []knownOrder) {
 }
 
 // sortTotals fills the lists from the order's stored purchases. A table often has the time of the checkout, or only the date, while the
-// application reports the payment. A single row that precedes the order's first reported total therefore takes the time of that total.
+// application reports the payment. A row that precedes the order's first reported total therefore takes the time of that total, unless
+// another row of the batch is that early too.
 func (o *knownOrder) sortTotals(stored []twin) {
 	totals := slices.DeleteFunc(slices.Clone(stored), func(t twin) bool { return t.fields.itemsTotal < 0 || t.isFromBrowser })
 	slices.SortFunc(totals, func(a, b twin) int { return a.at.Compare(b.at) })
-	if i := o.findFirstReported(totals); i >= 0 && o.isOnlyRow && totals[i].fields.itemsTotal > 0 {
+	if i := o.findFirstReported(totals); i >= 0 && (o.isOnlyRow || o.otherAt.Sub(totals[i].at) > experiment.ClockSkew) && totals[i].fields.itemsTotal > 0 {
 		if lead := totals[i].at.Sub(o.at); lead > experiment.ClockSkew && lead <= sameDayWithin {
 			o.at = totals[i].at
 		}

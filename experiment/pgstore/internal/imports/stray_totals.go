@@ -77,5 +77,6 @@ func (b eventBatch) warnOfFreeOrders(ctx context.Context, tx pgx.Tx) ([]string, 
 	if err := tx.QueryRow(ctx, freeOrdersSQL, orders, units).Scan(&free); err != nil {
 		return nil, fmt.Errorf("find the free orders: %w", err)
 	}
-	return append(notes, describeOrders(free, "the only total is 0, so the order counts as a free order; if the order is cancelled, load it with --changed-at-column")...), nil
+	return append(notes, describeOrders(free, "the only total is 0, so the order counts as a free order; "+
+		"if the order is cancelled, load it with --changed-at-column, or with a feed's changed_at")...), nil
 }
