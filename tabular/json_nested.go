@@ -1,6 +1,7 @@
 package tabular
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -21,6 +22,7 @@ type recordRows struct {
 
 	parents []parent // the parents whose lists are being read, outermost first
 	line    int64    // number of rows returned so far
+	first   int64    // the first row of the current outermost parent, or 0
 	found   bool     // some parent had a list, or null, at the path to its rows (record.path)
 	missing string   // the path to the rows in the first parent that had no such member, for the error if the file has no rows
 }
@@ -55,7 +57,7 @@ func (r *recordRows) read() (object, error) {
 			}
 			continue
 		}
-		o := object{Row: Row{Line: r.line + 1, Last: r.line + 1, Raw: strings.Clone(rec.text)}}
+		o := object{Row: Row{Line: r.line + 1, Last: r.line + 1, Parent: r.first, Raw: strings.Clone(rec.text)}}
 		if err := r.flattener.fillRow(&o, rec.text, r.parents); err != nil {
 			return object{}, r.addPosition(err)
 		}
@@ -86,6 +88,7 @@ func (r *recordRows) nextRecord() (record, error) {
 		}
 		r.parents = r.parents[:len(r.parents)-1]
 	}
+	r.first = 0
 	return r.next()
 }
 
@@ -108,7 +111,7 @@ func (r *recordRows) enterParent(rec record) error {
 	case value[0] != '[':
 		return fmt.Errorf("has no list at %s", rec.path)
 	}
-	r.found = true
+	r.found, r.first = true, cmp.Or(r.first, r.line+1)
 	p := parent{rest: value[1:], list: record{prefix: name + ".", path: path}}
 	column := rec.prefix + strings.TrimSuffix(strings.TrimSuffix(rec.path, path), ".")
 	r.flattener.reset()

@@ -53,6 +53,9 @@ type Row struct {
 
 	// Section is the number of headers between the first header and the row. Each further sheet and each repeated header counts.
 	Section int
+	// Parent identifies the outermost JSON or Parquet object whose nested list has the row. It is the Line of that object's first row, or 0
+	// if the row has no parent.
+	Parent int64
 	// Types has the type with which the file stores each field. It is nil for a format without types.
 	Types CellTypes
 	// Numeric marks the fields that the file stores as numbers. Such a field has a point as its

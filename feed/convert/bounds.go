@@ -20,13 +20,13 @@ func (l Line) estimateSize() int {
 	return tabular.Row{Raw: l.Raw, Fields: l.Cells}.Size()
 }
 
-// estimateSize is like Line.estimateSize, for the sum of an order's lines. Only the properties can be large, and decoding
-// about doubles their size.
+// estimateSize is like Line.estimateSize, for the sum of an order's lines. Decoding about doubles the size of the
+// properties, and each time of the history can become an event.
 func (l *orderLine) estimateSize() int {
 	if isRetried := l.load != (time.Time{}).UnixMicro(); isRetried {
 		return 0
 	}
-	return 2 * len(l.properties)
+	return 2*len(l.properties) + 256*len(l.history)
 }
 
 // reserveSample reports whether Plan.Sample can take another rejected line. If so, it adds the line's size to sampleBytes.

@@ -32,6 +32,7 @@ type Line struct {
 	ChangedAt time.Time // when a query's row last changed, if its cursor says so
 
 	currencies map[int]string // see tabular.Row.Currencies
+	parent     int64          // see tabular.Row.Parent; 0 for a retried line
 }
 
 // Shape describes the file and header that a group of lines share.
@@ -171,6 +172,9 @@ func (c *Converter) readPage(shape *Shape, page *io.SectionReader, lineOffset *i
 		}
 		*lineOffset, linesLeft = first+row.Last, linesLeft-1
 		l := Line{Shape: shape, No: first + row.Line, Raw: row.Raw, Bad: row.Bad, Types: row.Types, Numeric: row.Numeric, currencies: row.Currencies}
+		if row.Parent > 0 {
+			l.parent = first + row.Parent
+		}
 		l.Omitted = clearRequiredMarks(row.Omitted, sparseIndexes)
 		if l.Bad == "" && len(row.Fields) != len(t.Header) {
 			l.Bad = fmt.Sprintf("the line has %d fields, but the header has %d", len(row.Fields), len(t.Header))

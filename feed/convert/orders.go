@@ -31,6 +31,8 @@ type orderSums struct {
 
 	rejectedLines int64 // the number of records in rejections
 	refunds       int64 // the number of negative sums
+	repeated      int64 // the number of orders with several versions
+	joined        int64 // the number of sums whose lines have several parents
 	ignored       ignored.Tally
 }
 
@@ -56,6 +58,8 @@ func (o *orderSums) buildKey(l Line, fields []string, e experiment.Event) orderK
 	key := orderKey{order: e.Order, valid: true, unit: e.Unit.ID, currency: e.Currency, load: l.Shape.Met.UnixMicro()}
 	if o.target.isRefund(fields) {
 		key.refund = e.OccurredAt.UnixMicro() + 1
+	} else if o.isParentTheOrder(l) {
+		key.version = l.parent
 	}
 	return key
 }
@@ -63,7 +67,7 @@ func (o *orderSums) buildKey(l Line, fields []string, e experiment.Event) orderK
 // addLine records the purchase of the line at a position, which is events[0]. If the line is rejected, so is its whole order.
 func (o *orderSums) addLine(position int64, l Line, fields []string, events []experiment.Event, isRejected bool) error {
 	const maxOrderBytes = 1024 // No valid line has such a long order ID, so the rest of the ID does not matter.
-	line := orderLine{position: position}
+	line := orderLine{position: position, parent: l.parent}
 	if isRejected {
 		order := o.target.order(fields)
 		line.order, line.no = order[:min(len(order), maxOrderBytes)], l.No
@@ -107,11 +111,12 @@ func (r *lineReader) advance() {
 // readSum adds up the lines that have the key of the current line. The sum has the properties of the first line. Unless
 // tally is nil, readSum counts the other values of properties in tally.
 func (r *lineReader) readSum(tally *ignored.Tally) orderLine {
-	sum := r.line
+	sum, previous := r.line, r.line
 	for r.advance(); r.line.orderKey == sum.orderKey; r.advance() {
 		l := &r.line
+		sum.addToHistory(l)
 		sum.total, sum.discounts = addAmounts(sum.total, l.total), addAmounts(sum.discounts, l.discounts)
-		sum.shared = sharedAmounts{keepIfEqual(sum.shared.total, l.shared.total), keepIfEqual(sum.shared.discounts, l.shared.discounts)}
+		sum.addSharedAmounts(&previous, l)
 		sum.changedAt, sum.hasPurchase = sum.changedAt.merge(l.changedAt), sum.hasPurchase || l.hasPurchase
 		if l.at.Before(sum.at) {
 			sum.at = l.at
@@ -119,6 +124,7 @@ func (r *lineReader) readSum(tally *ignored.Tally) orderLine {
 		if tally != nil && l.properties != sum.properties {
 			countLostProperties(tally, decodeProperties(sum.properties), decodeProperties(l.properties))
 		}
+		previous = *l
 	}
 	return sum
 }
@@ -176,6 +182,8 @@ func (o *orderSums) checkOrder(r *lineReader, now time.Time) (reason string) {
 			reason = fmt.Sprintf("line %d of the same order was rejected", sum.no)
 		case sum.changedAt == mixedChangeTimes: // The lines may be one version, or several versions that must not be added up.
 			reason = "the order's lines differ in " + o.target.mapping.ChangedAtColumn + ": with sum_lines, a file must have one version of each order"
+		case sum.hasMixedAmounts:
+			reason = "the order is in several objects that differ in an amount of the whole order: with sum_lines, a file must have one version of each order"
 		default:
 			e := o.buildPurchase(sum)
 			e.ID[0] = 1 // Any ID will do for the validation.
@@ -201,10 +209,18 @@ func (o *orderSums) storeRejections(r *lineReader, order, reason string) (err er
 
 // storePurchases reads the lines of an order, and records their sums.
 func (o *orderSums) storePurchases(r *lineReader, order string) (err error) {
+	var version int64
+	var isRepeated bool
 	for err == nil && r.line.order == order {
 		sum := r.readSum(&o.ignored)
 		if sum.valid && *sum.total < 0 {
 			o.refunds++
+		}
+		if sum.hasSeveralParents {
+			o.joined++
+		}
+		if version = cmp.Or(version, sum.version); sum.version != 0 && sum.version != version && !isRepeated {
+			o.repeated, isRepeated = o.repeated+1, true
 		}
 		o.record = sum.appendTo(appendPosition(o.record[:0], sum.position))
 		err = o.store(&o.purchases)
@@ -216,7 +232,7 @@ func (o *orderSums) storePurchases(r *lineReader, order string) (err error) {
 func (o *orderSums) buildPurchase(sum orderLine) experiment.Event {
 	return experiment.Event{
 		Unit: experiment.Unit{Type: o.target.mapping.UnitType, ID: sum.unit}, Type: experiment.EventPurchase, OccurredAt: sum.at,
-		ItemsTotal: cmp.Or(sum.shared.total, sum.total), Discounts: cmp.Or(sum.shared.discounts, sum.discounts),
+		ItemsTotal: cmp.Or(sum.shared.total, sum.total), Discounts: o.findDiscounts(sum),
 		Currency: sum.currency, Order: sum.order, ChangedAt: sum.resolveChangeTime(), Sender: experiment.SenderServer,
 	}
 }
@@ -255,17 +271,17 @@ func (o *orderSums) buildEvent(sum orderLine) experiment.Event {
 
 // offerCancellation adds to Part.Cancellations if the part's last event is a sum whose refunds exceed its purchases.
 func (o *orderSums) offerCancellation(part *Part, sum orderLine) {
-	last := len(part.Events) - 1
-	if e := part.Events[last]; !sum.hasPurchase || e.Order == "" || *e.ItemsTotal >= 0 {
+	e := part.Events[len(part.Events)-1]
+	if !sum.hasPurchase || e.Order == "" || *e.ItemsTotal >= 0 {
 		return
 	}
 	if sum.total, sum.shared = new(int64), (sharedAmounts{}); sum.discounts != nil {
 		sum.discounts = new(int64)
 	}
 	if part.Cancellations == nil {
-		part.Cancellations = map[int]experiment.Event{}
+		part.Cancellations = map[experiment.EventID]experiment.Event{}
 	}
-	part.Cancellations[last] = o.buildEvent(sum)
+	part.Cancellations[e.ID] = o.buildEvent(sum)
 }
 
 // takeRejection returns the reason why the order of the line at a position was rejected, or "". r is a reader of
@@ -279,9 +295,16 @@ func takeRejection(r *extsort.Reader, position int64) (reason string, err error)
 	return reason, r.Advance()
 }
 
-// listRemarks returns notes on ignored properties and on refunds.
+// listRemarks returns notes on ignored properties, repeated orders and refunds.
 func (o *orderSums) listRemarks() []string {
 	notes := o.ignored.Remarks()
+	if o.repeated > 0 {
+		notes = append(notes, fmt.Sprintf("some orders (%d) occur several times in the file: each occurrence is a version of its order, and only one version counts", o.repeated))
+	}
+	if o.joined > 0 {
+		notes = append(notes, fmt.Sprintf("the lines of some orders or refunds (%d) are in several objects, and are added up: "+
+			"if these objects are copies or versions, export each of them once", o.joined))
+	}
 	if o.refunds > 0 && !o.target.ownRefunds {
 		notes = append(notes, fmt.Sprintf("refunds (%d) are subtracted from the orders that they name, and are not counted if those orders are unknown: "+
 			"if refunds have their own order numbers, set own_refunds: true", o.refunds))

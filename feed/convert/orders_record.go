@@ -18,6 +18,7 @@ type orderKey struct {
 	unit, currency string
 	load           int64 // when the file of a retried line began to load, which keeps retried lines of different files apart
 	refund         int64 // identifies the time of a line that has one of the feed's refund types; 0 for other lines
+	version        int64 // Line.parent of a purchase, if the parent is the order itself; see orderSums.isParentTheOrder
 }
 
 // orderLine is a line of an order, or the sum of several lines.
@@ -26,6 +27,7 @@ type orderLine struct {
 
 	position int64 // counts the lines of the input from 1; for a sum, that of the first line
 	no       int64 // the number of a rejected line
+	parent   int64 // Line.parent; for a sum, that of the last line
 
 	at               time.Time
 	changedAt        changeTime
@@ -33,6 +35,11 @@ type orderLine struct {
 	shared           sharedAmounts
 	hasPurchase      bool   // the line, or a line of the sum, has a positive total
 	properties       string // the result of encodeProperties
+
+	// These fields are set only for sums.
+	history           history
+	hasSeveralParents bool // not encoded
+	hasMixedAmounts   bool // the parents disagree on an amount of the whole order; not encoded
 }
 
 // changeTime is the time of change of a line or a sum in Unix microseconds, or one of the following constants.
@@ -78,8 +85,8 @@ func (l *orderLine) resolveChangeTime() time.Time {
 func (l *orderLine) appendTo(b []byte) []byte {
 	b = appendBool(appendText(b, l.order), l.valid)
 	b = appendText(appendText(b, l.unit), l.currency)
-	b = appendPosition(binary.AppendVarint(binary.AppendVarint(b, l.load), l.refund), l.position)
-	for _, n := range []int64{l.no, l.at.Unix(), int64(l.at.Nanosecond()), int64(l.changedAt)} {
+	b = appendPosition(binary.AppendVarint(binary.AppendVarint(binary.AppendVarint(b, l.load), l.refund), l.version), l.position)
+	for _, n := range []int64{l.no, l.parent, l.at.Unix(), int64(l.at.Nanosecond()), int64(l.changedAt)} {
 		b = binary.AppendVarint(b, n)
 	}
 	for _, amount := range []*int64{l.total, l.discounts, l.shared.total, l.shared.discounts} {
@@ -87,16 +94,19 @@ func (l *orderLine) appendTo(b []byte) []byte {
 			b = binary.AppendVarint(b, *amount)
 		}
 	}
-	return append(appendBool(b, l.hasPurchase), l.properties...)
+	return append(l.history.appendTo(appendBool(b, l.hasPurchase)), l.properties...)
 }
 
 // readLine decodes the result of orderLine.appendTo.
 func (d *decoder) readLine() orderLine {
 	l := orderLine{
-		orderKey: orderKey{order: d.readText(), valid: d.readBool(), unit: d.readText(), currency: d.readText(), load: d.readInt(), refund: d.readInt()},
-		position: d.readPosition(), no: d.readInt(), at: time.Unix(d.readInt(), d.readInt()).UTC(), changedAt: changeTime(d.readInt()),
+		orderKey: orderKey{
+			order: d.readText(), valid: d.readBool(), unit: d.readText(), currency: d.readText(), load: d.readInt(), refund: d.readInt(), version: d.readInt(),
+		},
+		position: d.readPosition(), no: d.readInt(), parent: d.readInt(), at: time.Unix(d.readInt(), d.readInt()).UTC(), changedAt: changeTime(d.readInt()),
 		total: d.readAmount(), discounts: d.readAmount(), shared: sharedAmounts{d.readAmount(), d.readAmount()}, hasPurchase: d.readBool(),
 	}
+	l.history = d.readHistory()
 	l.properties = string(d.rest)
 	return l
 }

@@ -1,6 +1,7 @@
 package convert
 
 import (
+	"cmp"
 	"encoding/json"
 	"slices"
 	"strings"
@@ -12,6 +13,36 @@ import (
 // sharedAmounts are the amounts of money that every line repeats from its order, and that are therefore added only once. This
 // happens in nested data, where each line inherits the fields of its order. An amount is nil if each line has its own.
 type sharedAmounts struct{ total, discounts *int64 }
+
+// addSharedAmounts updates the shared amounts of a sum for its next line. Each refund is a parent with its own amounts. Any other
+// parents repeat the amounts of one order, and must agree. Without known parents, amounts that differ belong to the lines.
+func (l *orderLine) addSharedAmounts(previous, next *orderLine) {
+	isNewParent := next.parent != previous.parent
+	kept := sharedAmounts{keepIfEqual(previous.shared.total, next.shared.total), keepIfEqual(previous.shared.discounts, next.shared.discounts)}
+	isChanged := (kept.total == nil) != (cmp.Or(previous.shared.total, next.shared.total) == nil) ||
+		(kept.discounts == nil) != (cmp.Or(previous.shared.discounts, next.shared.discounts) == nil)
+	switch {
+	case isNewParent && l.valid && *previous.total < 0 && *next.total < 0:
+		l.shared = sharedAmounts{addAmounts(l.shared.total, next.shared.total), addAmounts(l.shared.discounts, next.shared.discounts)}
+	case isChanged && next.parent != 0:
+		l.hasMixedAmounts = true
+	case isChanged:
+		l.shared = sharedAmounts{keepIfEqual(l.shared.total, next.shared.total), keepIfEqual(l.shared.discounts, next.shared.discounts)}
+	}
+	l.parent, l.hasSeveralParents = next.parent, l.hasSeveralParents || isNewParent
+}
+
+// isParentTheOrder reports whether the order column is the ID of a line's parent, such as _parent.id. Two such parents with one ID are
+// versions of the order. Other parents, such as shipments, have a part of the order's lines.
+func (o *orderSums) isParentTheOrder(l Line) bool {
+	column := o.target.mapping.OrderColumn
+	return l.parent != 0 && strings.Count(column, ".") == 1 && isIDColumn(column) && findParents(l, column)[0] != ""
+}
+
+// isIDColumn reports whether the last part of a column's name is a usual name for an object's own ID.
+func isIDColumn(column string) bool {
+	return slices.Contains([]string{"id", "no", "number"}, strings.ToLower(column[strings.LastIndexByte(column, '.')+1:]))
+}
 
 // findSharedAmounts returns the amounts of a line that come from the columns of its order.
 func (o *orderSums) findSharedAmounts(l Line, e experiment.Event) (shared sharedAmounts) {
@@ -25,10 +56,31 @@ func (o *orderSums) findSharedAmounts(l Line, e experiment.Event) (shared shared
 	if isShared(totalParent) {
 		shared.total = e.ItemsTotal
 	}
-	if isShared(discountsParent) || isBesideOrderID(mapping.DiscountsColumn, mapping.OrderColumn) && !isBesideOrderID(mapping.ItemsTotalColumn, mapping.OrderColumn) {
+	if isShared(discountsParent) {
 		shared.discounts = e.Discounts
 	}
+	if o.target.hasOrderDiscounts() && e.Discounts != nil {
+		shared.discounts = new(max(*e.Discounts, -*e.Discounts))
+	}
 	return shared
+}
+
+// hasOrderDiscounts reports whether the lines have their own totals, but repeat the discount of their order.
+func (e *eventTarget) hasOrderDiscounts() bool {
+	m := &e.mapping
+	return e.sumLines && isBesideOrderID(m.DiscountsColumn, m.OrderColumn) && !isBesideOrderID(m.ItemsTotalColumn, m.OrderColumn)
+}
+
+// findDiscounts returns the discounts of a sum. An order's discount belongs to the purchase, so a refund must not reverse that discount.
+// A refund with its own number has its own discount.
+func (o *orderSums) findDiscounts(sum orderLine) *int64 {
+	switch {
+	case sum.shared.discounts == nil || *sum.total >= 0 || !o.target.hasOrderDiscounts():
+		return cmp.Or(sum.shared.discounts, sum.discounts)
+	case o.target.ownRefunds:
+		return new(-*sum.shared.discounts)
+	}
+	return nil
 }
 
 // findParents returns, for each column, the name of the parent that the column comes from, or "". A parent is a JSON or Parquet
@@ -70,6 +122,5 @@ func lacksMember(members map[string]json.RawMessage, prefix string) bool {
 // column identifies, such as order.id. In XML, this is the only sign that a column comes from a parent.
 func isBesideOrderID(column, orderColumn string) bool {
 	i, j := strings.LastIndexByte(column, '.'), strings.LastIndexByte(orderColumn, '.')
-	return i > 0 && j > 0 && strings.EqualFold(column[:i], orderColumn[:j]) &&
-		slices.Contains([]string{"id", "no", "number"}, strings.ToLower(orderColumn[j+1:]))
+	return i > 0 && j > 0 && strings.EqualFold(column[:i], orderColumn[:j]) && isIDColumn(orderColumn)
 }

@@ -128,3 +128,63 @@ func TestSumLines_keepsReleasedEventIDs(t *testing.T) {
 		t.Errorf("got %+v", all.Events)
 	}
 }
+
+func TestSumLines_keepsParentsApart(t *testing.T) {
+	t.Parallel()
+	const mixed = "the order is in several objects that differ"
+	for _, tt := range []struct{ name, mapping, amounts, want, note string }{
+		{"a copy of an order", "order: _parent.id, items_total: price", "30 30", "3 3", "occur several times"},
+		{"versions of an order", "order: _parent.id, items_total: _parent.amount", "30 25", "30 25", "occur several times"},
+		{"shipments", "order: _parent.order, items_total: price", "30 30", "6", "are added up"},
+		{"shipments that repeat the total", "order: _parent.order, items_total: _parent.amount", "30 30", "30", "are added up"},
+		{"shipments that disagree", "order: _parent.order, items_total: _parent.amount", "30 25", "", mixed},
+		{"invalid shipments", "order: _parent.order, items_total: _parent.amount", "null null", "", "is empty"},
+		{"equal refunds", "order: _parent.order, items_total: _parent.amount, type: refund, refund_types: refund", "10 10", "-20", "are added up"},
+		{"different refunds", "order: _parent.order, items_total: _parent.amount", "-10 -15 -15", "-40", "are added up"},
+	} {
+		var file strings.Builder
+		for amount := range strings.FieldsSeq(tt.amounts) {
+			fmt.Fprintf(&file, `{"id":7,"order":7,"u":"ann","at":"2026-01-01T10:00:00Z","amount":%s,"lines":[{"price":1},{"price":2}]}`+"\n", amount)
+		}
+		c := compileFeed(t, "read: {rows: lines}\nto: {events: {unit: _parent.u, occurred_at: _parent.at, amounts: minor, currency: EUR, sum_lines: true, "+tt.mapping+"}}")
+		plan, all := convertFile(t, c, file.String())
+		var totals []string
+		for _, e := range all.Events {
+			totals = append(totals, fmt.Sprint(*e.ItemsTotal))
+		}
+		if got, notes := strings.Join(totals, " "), fmt.Sprint(plan.Remarks, all.Rejects); got != tt.want || !strings.Contains(notes, tt.note) {
+			t.Errorf("%s: the totals are %q, want %q; the notes are %s, want %q", tt.name, got, tt.want, notes, tt.note)
+		}
+	}
+}
+
+func TestSumLines_subtractsAnOrdersDiscountOnce(t *testing.T) {
+	t.Parallel()
+	const mapping = "to: {events: {unit: u, occurred_at: at, type_column: type, refund_types: refund, purchase_types: paid, items_total: price, " +
+		"discounts: order.discount, order: order.id, amounts: minor, currency: EUR, sum_lines: true, own_refunds: %t}}"
+	for _, tt := range []struct {
+		lines      string
+		ownRefunds bool
+		want       string
+	}{
+		{"paid,40 paid,10 refund,10", false, "50/5 -10/0"},
+		{"paid,40 paid,10 paid,-10", false, "40/5"},
+		{"paid,40 paid,-40", false, "0/5"},
+		{"paid,-10", false, "-10/0"},
+		{"refund,10 refund,20", true, "-30/-5"}, // A credit note has its own number and its own discount.
+	} {
+		file := "type,price,u,at,order.id,order.discount\n" + strings.ReplaceAll(tt.lines+" ", " ", ",ann,2026-01-01T10:00:00Z,7,5\n")
+		_, all := convertFile(t, compileFeed(t, fmt.Sprintf(mapping, tt.ownRefunds)), file)
+		var got []string
+		for _, e := range all.Events {
+			var discounts int64
+			if e.Discounts != nil {
+				discounts = *e.Discounts
+			}
+			got = append(got, fmt.Sprint(*e.ItemsTotal, "/", discounts))
+		}
+		if strings.Join(got, " ") != tt.want {
+			t.Errorf("%s gives the totals and discounts %q, want %q; rejected: %v", tt.lines, got, tt.want, all.Rejects)
+		}
+	}
+}

@@ -166,6 +166,9 @@ func (e *eventTarget) add(part *Part, l Line, fields []string, now time.Time) er
 		}
 		return errors.New(e.mapping.OrderColumn + " is empty")
 	}
+	if e.hasOrderDiscounts() && event.ItemsTotal != nil && *event.ItemsTotal < 0 && event.Discounts != nil && *event.Discounts > 0 {
+		event.Discounts = new(-*event.Discounts) // A negative line repeats its order's discount too, and must pass the validation of a refund.
+	}
 	if event.ChangedAt.IsZero() {
 		event.ChangedAt = l.ChangedAt
 	}

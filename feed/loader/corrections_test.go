@@ -431,12 +431,9 @@ func (b *fixture) startSink() *recordingSink {
 	return sink
 }
 
-// Random corrections arrive through a feed and through imports. After each file, the report from
-// PostgreSQL, the report from the report engine and a sink must all show the latest version of each order.
-func TestOrders_reportsAndSinksShowCorrections(t *testing.T) {
-	t.Parallel()
-	b := newFixture(t)
-	ctx, store, buyers := t.Context(), b.node.Store, []string{"ann", "ben"}
+// startExperimentByBuyer starts the experiment e, whose treatments ann and ben each have the unit of that name.
+func (b *fixture) startExperimentByBuyer(exposed time.Time) {
+	ctx, store, buyers := b.t.Context(), b.node.Store, []string{"ann", "ben"}
 	_, err := store.CreateLayer(ctx, experiment.Layer{Key: "l", UnitType: "user"})
 	testkit.NoError(b.t, err)
 	_, err = store.CreateExperiment(ctx, experiment.Definition{
@@ -446,12 +443,20 @@ func TestOrders_reportsAndSinksShowCorrections(t *testing.T) {
 	testkit.NoError(b.t, err)
 	_, err = store.MoveExperiment(ctx, "e", experiment.StateRunning, 0)
 	testkit.NoError(b.t, err)
-	exposed := time.Now().Add(-2 * time.Hour)
 	for _, buyer := range buyers { // Each treatment has one unit, so the treatment's mean is that unit's sales.
 		rows := []experiment.ImportedAssignment{{Unit: experiment.Unit{Type: "user", ID: buyer}, Treatment: buyer, At: exposed}}
 		_, err = store.ImportAssignments(ctx, experiment.AssignmentImport{Experiment: "e", UnitType: "user", Exposed: true, Rows: rows})
 		testkit.NoError(b.t, err)
 	}
+}
+
+// Random corrections arrive through a feed and through imports. After each file, the report from
+// PostgreSQL, the report from the report engine and a sink must all show the latest version of each order.
+func TestOrders_reportsAndSinksShowCorrections(t *testing.T) {
+	t.Parallel()
+	b := newFixture(t)
+	ctx, buyers, exposed := t.Context(), []string{"ann", "ben"}, time.Now().Add(-2*time.Hour)
+	b.startExperimentByBuyer(exposed)
 	reporters := map[string]*report.Reporter{"postgresql": b.node.Reporter, "duckdb": apitest.Serve(t, b.pool, apitest.WithEngine(t)).Reporter}
 	sink := b.startSink()
 	b.startRunner()

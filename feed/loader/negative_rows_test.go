@@ -99,20 +99,3 @@ func TestSumLines_cancelsAnOrderWhoseReturnsExceedItsPurchases(t *testing.T) {
 		b.expectQuery(`SELECT order_id, items_total FROM event WHERE items_total < 0 ORDER BY 1`, "exchange,-1000 new,-500 refund,-2000")
 	}
 }
-
-// The time of a sum is that of its earliest line, which says nothing about when the order changed.
-func TestSumLines_keepsTheTimeOfAnOrderWhoseEarliestLineChanges(t *testing.T) {
-	t.Parallel()
-	b := newFixture(t)
-	b.startRunner()
-	b.applyFeed(orders)
-	load := b.newFeedLoader()
-	load(orderLine("removed", "ann:25"), orderLine("removed", "ann:20:12"), orderLine("added", "bob:50"))
-	for _, other := range []string{"other1", "other2"} { // The second file repeats the first, and has one more order.
-		remarks := load(orderLine("removed", "ann:20:12"), orderLine("added", "bob:50"), orderLine("added", "bob:5:-30"), orderLine(other, "eve:1"))
-		b.expectContains(remarks, `order "removed": the file lacks the order's earliest line`)
-		b.expectOrder("removed", "ann=20")
-		b.expectOrder("added", "bob=55")
-		b.expectQuery(`SELECT count(*), count(DISTINCT occurred_at) FROM event WHERE order_id NOT LIKE 'other%'`, "4,1")
-	}
-}

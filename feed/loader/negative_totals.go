@@ -94,9 +94,9 @@ func (r *run) cancelNegativeSums(ctx context.Context, part *convert.Part) error 
 		orders, times = append(orders, e.Order), append(times, e.OccurredAt)
 	}
 	placed, err := r.findPlacedOrders(ctx, orders, times)
-	for i, e := range part.Cancellations {
-		if placed[e.Order] {
-			part.Events[i] = e
+	for i, e := range part.Events {
+		if cancellation, has := part.Cancellations[e.ID]; has && placed[e.Order] {
+			part.Events[i] = cancellation
 		}
 	}
 	return err

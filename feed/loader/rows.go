@@ -49,11 +49,11 @@ func (r *run) writePart(ctx context.Context, part *convert.Part, reload bool, ho
 		if err := r.cancelNegativeSums(ctx, part); err != nil {
 			return err
 		}
-		remarks, err := r.dateSumsByStoredOrders(ctx, part.Events)
+		events, remarks, err := r.dateSums(ctx, part)
 		if err != nil {
 			return err
 		}
-		return r.o.Rows.StoreFileEvents(ctx, file, part.Events, withRemarks(within, remarks))
+		return r.o.Rows.StoreFileEvents(ctx, file, events, withRemarks(within, remarks))
 	case len(part.Attributes) > 0:
 		return r.o.Rows.Attributes(ctx, part.Attributes, within)
 	case len(part.Assignments) > 0:

@@ -1,55 +1,101 @@
 package loader
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/feed/convert"
 	"github.com/xpd-platform/xpd/internal/ordertable"
 )
 
-// otherTimesSQL finds the orders $1 of the units $2 whose totals from files all have another time than $3. It returns a zero-based index into
-// these arrays, and the latest time of the totals.
-const otherTimesSQL = `
-SELECT batch.i - 1, stored.at FROM unnest($1::text[], $2::uuid[], $3::timestamptz[]) WITH ORDINALITY batch (order_id, unit_key, at, i)
+// storedSumsSQL reads the totals that files have stored for the orders $1. A sum has the unit $2, the event ID $3, the time $4 and the total $5. The
+// first column is a zero-based index into these arrays, and the other columns are those of storedSum.
+const storedSumsSQL = `
+SELECT batch.i - 1, stored.* FROM unnest($1::text[], $2::uuid[], $3::uuid[], $4::timestamptz[], $5::bigint[]) WITH ORDINALITY batch (order_id, unit_key, id, at, total, i)
 CROSS JOIN LATERAL (
-	SELECT max(e.occurred_at) AS at FROM event e
-	WHERE e.order_id = batch.order_id AND ` + ordertable.IndexedSQL + ` AND (e.unit_key = batch.unit_key) IS TRUE AND e.type = 'purchase' AND e.items_total >= 0
-		AND NOT ` + ordertable.FromTableSQL + `
-	HAVING NOT bool_or(e.occurred_at = batch.at)
+	SELECT min(occurred_at) FILTER (WHERE is_own), max(occurred_at) FILTER (WHERE is_own), max(occurred_at) FILTER (WHERE id = batch.id),
+		bool_or(occurred_at = batch.at AND items_total = batch.total)
+	FROM (
+		SELECT e.id, e.occurred_at, e.items_total, e.unit_key = batch.unit_key AS is_own FROM event e
+		WHERE e.order_id = batch.order_id AND ` + ordertable.IndexedSQL + ` AND e.type = 'purchase' AND e.items_total >= 0 AND NOT ` + ordertable.FromTableSQL + `
+	) total
+	HAVING count(*) > 0
 ) stored`
 
-// dateSumsByStoredOrders gives each sum of lines the time of its stored order, and returns a remark on the sums that were later. A sum has the
-// time of its earliest line. If a file adds or removes that line, the new time is not a time of change: a later time would backdate the
-// correction into a stopped run, and an earlier time would lose against the stored total.
-func (r *run) dateSumsByStoredOrders(ctx context.Context, events []experiment.Event) ([]string, error) {
+// storedSum describes the stored totals of a sum's order.
+type storedSum struct {
+	Index            int
+	Earliest, Latest *time.Time // of the totals of the sum's unit
+	StoredAt         *time.Time // the time of the sum itself, if it is stored
+	HasEqualTotal    bool       // some unit has a total with the sum's time and amount
+}
+
+// listTotals returns the events that represent a sum. The last event has the sum's ID and amounts.
+func (s storedSum) listTotals(sum experiment.Event, history []experiment.Event) []experiment.Event {
+	later := slices.IndexFunc(history, func(e experiment.Event) bool {
+		return s.Latest == nil || e.OccurredAt.Sub(*s.Latest) > experiment.ClockSkew
+	})
+	switch {
+	case s.Latest == nil && s.HasEqualTotal: // The order can move from another buyer only if the totals match.
+	case s.StoredAt == nil && later >= 0:
+		return history[later:]
+	case s.Latest != nil:
+		sum.OccurredAt = cmp.Or(s.StoredAt, s.Latest).UTC()
+	}
+	return []experiment.Event{sum}
+}
+
+// dateSums returns the events of a part, with the times that the sums of lines need, and remarks. A sum has the time of its earliest line.
+//
+// A sum is replaced by the part of its history that follows the order's stored totals. If there is no such part, the sum gets the latest time
+// of those totals, and so applies from its load. If a file adds or removes the earliest line, the sum's own time would lose against the
+// stored total, or would backdate the correction into a stopped run.
+func (r *run) dateSums(ctx context.Context, part *convert.Part) (events []experiment.Event, remarks []string, err error) {
 	if e := r.To.Events; !e.SumLines || e.ChangedAt != "" {
-		return nil, nil
+		return part.Events, nil, nil
 	}
-	var sums []*experiment.Event
-	var orders, shortened []string
-	var units [][16]byte
-	var times []time.Time
-	for i, e := range events {
-		if isOrderTotal(e) {
-			sums, orders, units, times = append(sums, &events[i]), append(orders, e.Order), append(units, e.Unit.Key()), append(times, e.OccurredAt)
-		}
-	}
-	stored, err := queryRows[struct {
-		Index int
-		At    time.Time
-	}](ctx, r.o.Store.DB, otherTimesSQL, orders, units, times)
+	stored, err := r.readStoredSums(ctx, part.Events)
 	if err != nil {
-		return nil, fmt.Errorf("look up the times of summed orders: %w", err)
+		return nil, nil, fmt.Errorf("look up the times of summed orders: %w", err)
 	}
-	for _, order := range stored {
-		sum := sums[order.Index]
-		if sum.OccurredAt.After(order.At) {
-			shortened = append(shortened, sum.Order)
+	var shortened []string
+	latest := map[[2]string]*time.Time{} // of the earlier sums in this part, by unit and order
+	for i, e := range part.Events {
+		if isOrderTotal(e) {
+			s, key := stored[i], [2]string{e.Unit.ID, e.Order}
+			if s.Earliest != nil && e.OccurredAt.Sub(*s.Earliest) >= time.Second {
+				shortened = append(shortened, e.Order)
+			}
+			s.Latest = cmp.Or(latest[key], s.Latest)
+			totals := s.listTotals(e, part.Histories[e.ID])
+			events, e = append(events, totals[:len(totals)-1]...), totals[len(totals)-1]
+			if s.Latest == nil || e.OccurredAt.After(*s.Latest) {
+				latest[key] = &e.OccurredAt
+			}
 		}
-		sum.OccurredAt = order.At.UTC()
+		events = append(events, e)
 	}
-	return describeIDs("order", shortened, "the file lacks the order's earliest line, and its sum replaces the stored total; "+
+	return events, describeIDs("order", shortened, "the file lacks the order's earliest line, and its sum replaces the stored total; "+
 		"if the order's lines are in several files, load a file that has all of them"), nil
+}
+
+// readStoredSums returns the stored totals by the index of the event.
+func (r *run) readStoredSums(ctx context.Context, events []experiment.Event) (map[int]storedSum, error) {
+	n := len(events)
+	orders, units, ids, times, totals := make([]*string, n), make([][16]byte, n), make([][16]byte, n), make([]time.Time, n), make([]*int64, n)
+	for i, e := range events {
+		if units[i], ids[i], times[i], totals[i] = e.Unit.Key(), e.ID, e.OccurredAt, e.ItemsTotal; isOrderTotal(e) {
+			orders[i] = &events[i].Order
+		}
+	}
+	rows, err := queryRows[storedSum](ctx, r.o.Store.DB, storedSumsSQL, orders, units, ids, times, totals)
+	stored := make(map[int]storedSum, len(rows))
+	for _, s := range rows {
+		stored[s.Index] = s
+	}
+	return stored, err
 }

@@ -1,0 +1,83 @@
+package loader_test
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/xpd-platform/xpd/internal/testkit"
+	"github.com/xpd-platform/xpd/report"
+	"github.com/xpd-platform/xpd/report/content"
+)
+
+// The time of a sum is that of its earliest line, which says nothing about when the order changed.
+func TestSumLines_keepsTheTimeOfAnOrderWhoseEarliestLineChanges(t *testing.T) {
+	t.Parallel()
+	b := newFixture(t)
+	b.startRunner()
+	b.applyFeed(orders)
+	load := b.newFeedLoader()
+	load(orderLine("removed", "ann:25"), orderLine("removed", "ann:20:12"), orderLine("added", "bob:50"))
+	for _, other := range []string{"other1", "other2"} { // The second file repeats the first, and has one more order.
+		remarks := load(orderLine("removed", "ann:20:12"), orderLine("added", "bob:50"), orderLine("added", "bob:5:-30"), orderLine(other, "eve:1"))
+		b.expectContains(remarks, `order "removed": the file lacks the order's earliest line`)
+		b.expectOrder("removed", "ann=20")
+		b.expectOrder("added", "bob=55")
+		b.expectQuery(`SELECT order_id, count(*), count(DISTINCT occurred_at) FROM event WHERE order_id NOT LIKE 'other%' GROUP BY 1 ORDER BY 1`, "added,2,1 removed,3,2")
+	}
+}
+
+// Each file has the lines up to some hour, and one file is repeated. A report must count exactly the lines before the end of its date range.
+func TestSumLines_matchesTheLinesAtEveryCutoff(t *testing.T) {
+	t.Parallel()
+	type line struct {
+		text        string
+		buyer, hour int
+		euros       int
+	}
+	const hours = 8
+	b, midnight, buyers := newFixture(t), time.Date(2026, time.January, 1, 0, 0, 0, 0, time.UTC), []string{"ann", "ben"}
+	b.startExperimentByBuyer(midnight.Add(-time.Hour))
+	b.startRunner()
+	b.applyFeed(orders)
+	var lines []line
+	random := rand.New(rand.NewPCG(91, 1))
+	for order := range 30 {
+		total := 0
+		for hour := order % hours; hour < hours; hour += random.IntN(4) {
+			euros := 1 + random.IntN(50)
+			if total > 0 && hour > order%hours && random.IntN(2) == 0 {
+				euros = -min(euros, total)
+			}
+			total += euros
+			lines = append(lines, line{orderLine(fmt.Sprint("o", order), fmt.Sprintf("%s:%d:%d", buyers[order%2], euros, hour)), order % 2, hour, euros})
+		}
+	}
+	load := b.newFeedLoader()
+	for _, until := range []int{3, 4, hours, hours} {
+		var file []string
+		for _, i := range random.Perm(len(lines)) {
+			if lines[i].hour < until {
+				file = append(file, lines[i].text)
+			}
+		}
+		load(file...)
+	}
+	for cutoff := 1; cutoff <= hours; cutoff++ {
+		settings := report.Settings{Afresh: true, DateRange: content.DateRange{To: midnight.Add(time.Duration(cutoff) * time.Hour)}}
+		got, want := make([]float64, 2), make([]float64, 2)
+		for i, r := range testkit.Must(b.node.Reporter.ReportWith(t.Context(), "e", settings))(t).Metrics[0].Results {
+			got[i] = r.Value.Value
+		}
+		for _, l := range lines {
+			if l.hour < cutoff {
+				want[l.buyer] += float64(100 * l.euros)
+			}
+		}
+		if !slices.Equal(got, want) {
+			t.Errorf("the sales before hour %d are %v, want %v", cutoff, got, want)
+		}
+	}
+}
