@@ -156,3 +156,18 @@ func TestOrders_keepTheTimeOfPlacingOfTheirFirstFile(t *testing.T) {
 		}
 	})
 }
+
+// The application retries the purchase hours after the table has corrected the order. The event has no creation stamp.
+func TestOrders_delayedPurchaseDoesNotUndoAVersion(t *testing.T) {
+	t.Parallel()
+	runOnBothEngines(t, func(d *experiment.Definition) { d.Metrics = salesMetrics() }, func(s *story) {
+		buyer, placed := s.exposeNewUnits("a", 1)[0], s.now().Add(time.Minute)
+		s.advanceClock(2 * time.Hour)
+		s.loadRows(changedAt(newOrder(buyer, "7", placed, 100), placed), changedAt(newOrder(buyer, "7", placed, 40), placed.Add(time.Hour)))
+		s.advanceClock(2 * time.Hour)
+		s.importEvents(s.t, newOrder(buyer, "7", placed.Add(20*time.Millisecond), 100))
+		if got := s.readCurrentReport().Metrics[0].Results[0].Value.Value; got != 40 {
+			s.t.Errorf("the sales are %v, want 40", got)
+		}
+	})
+}

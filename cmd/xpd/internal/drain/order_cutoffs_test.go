@@ -101,6 +101,18 @@ func TestOrders_fromSeveralPathsAtTheStop(t *testing.T) {
 			s.record(uuid.NewSHA1(uuid.Nil, nil), cancellation)
 			s.loadFile(purchase("2", 1000, movedAt))
 		}, func(*shop) {}, "map[2:[1 1000]]"},
+		"a cancellation that release 0.5 has stored with a derived ID overtakes the move": {func(s *shop) {
+			s.loadFile(purchase("1", 1000, placed))
+			cancellation, movedAt := purchase("1", 0, time.Time{}), placed.Add(time.Minute)
+			cancellation.OccurredAt, cancellation.CreatedAt = movedAt.Add(time.Millisecond), movedAt.Add(time.Millisecond)
+			s.recordAsRelease5(cancellation)
+			s.loadFile(purchase("2", 1000, movedAt))
+		}, func(*shop) {}, "map[2:[1 1000]]"},
+		"a purchase that release 0.5 has stored with a derived ID follows its order from a merged ID": {func(s *shop) {
+			s.signInGuest()
+			s.recordAsRelease5(purchase("guest", 1000, time.Time{}))
+			s.loadFile(purchase("1", 1000, placed), purchase("2", 1000, placed.Add(time.Minute)))
+		}, func(*shop) {}, "map[2:[1 1000]]"},
 		"a refund with a derived ID follows its order": {func(s *shop) {
 			s.loadFile(purchase("1", 1000, placed))
 			s.record(uuid.NewSHA1(uuid.Nil, nil), refund("1"))
@@ -211,6 +223,13 @@ func (s *shop) record(id uuid.UUID, e experiment.Event) {
 	s.t.Helper()
 	e.ID = experiment.EventID(id)
 	testkit.Must(s.server.Store.Record(s.t.Context(), []experiment.Event{e}))(s.t)
+}
+
+// recordAsRelease5 stores an event whose ID the application has derived. Release 0.5 did not mark such an ID.
+func (s *shop) recordAsRelease5(e experiment.Event) {
+	s.t.Helper()
+	s.record(uuid.NewSHA1(uuid.Nil, nil), e)
+	testkit.Must(s.pool.Exec(s.t.Context(), "UPDATE event SET id_origin = NULL"))(s.t)
 }
 
 func (s *shop) loadFile(events ...experiment.Event) {
