@@ -108,10 +108,13 @@ func TestOrders_fromSeveralPathsAtTheStop(t *testing.T) {
 			s.recordAsRelease5(cancellation)
 			s.loadFile(purchase("2", 1000, movedAt))
 		}, func(*shop) {}, "map[2:[1 1000]]"},
-		"a purchase that release 0.5 has stored with a derived ID follows its order from a merged ID": {func(s *shop) {
+		"a cancellation that release 0.5 has stored with a derived ID follows its order from a merged ID": {func(s *shop) {
 			s.signInGuest()
-			s.recordAsRelease5(purchase("guest", 1000, time.Time{}))
-			s.loadFile(purchase("1", 1000, placed), purchase("2", 1000, placed.Add(time.Minute)))
+			s.loadFile(purchase("1", 1000, placed))
+			cancellation := purchase("guest", 0, time.Time{})
+			cancellation.OccurredAt = placed.Add(time.Minute)
+			s.recordAsRelease5(cancellation)
+			s.loadFile(purchase("2", 1000, placed.Add(10*time.Minute)))
 		}, func(*shop) {}, "map[2:[1 1000]]"},
 		"a refund with a derived ID follows its order": {func(s *shop) {
 			s.loadFile(purchase("1", 1000, placed))
