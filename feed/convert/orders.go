@@ -265,6 +265,9 @@ func (o *orderSums) forEachPurchase(do func(orderLine, experiment.Event) error) 
 func (o *orderSums) buildEvent(sum orderLine) experiment.Event {
 	e := o.buildPurchase(sum)
 	e.ID, e.Properties = o.deriveID(sum), decodeProperties(sum.properties)
+	if sum.isRepaid(sum.history.accumulate()) {
+		e.ItemsTotal = new(int64)
+	}
 	o.target.detachRefund(&e)
 	return e
 }
@@ -275,7 +278,7 @@ func (o *orderSums) offerCancellation(part *Part, sum orderLine) {
 	if !sum.hasPurchase || e.Order == "" || *e.ItemsTotal >= 0 {
 		return
 	}
-	if sum.total, sum.shared = new(int64), (sharedAmounts{}); sum.discounts != nil {
+	if sum.total, sum.shared, sum.history = new(int64), (sharedAmounts{}), nil; sum.discounts != nil {
 		sum.discounts = new(int64)
 	}
 	if part.Cancellations == nil {

@@ -74,29 +74,73 @@ func (h history) accumulate() (totals history) {
 	return totals
 }
 
-// offerHistory adds to Part.Histories if the part's last event is an order's total whose lines have different times. A version has
+// isRepaid reports whether later lines have returned all that was paid, at the last of the sum's running totals. The order then counts as
+// cancelled, even if its discounts keep the total above 0.
+func (l *orderLine) isRepaid(totals history) bool {
+	if len(totals) < 2 || l.shared.total != nil {
+		return false
+	}
+	paid := func(t change) int64 { return t.total - *cmp.Or(l.shared.discounts, &t.discounts) }
+	first, last := totals[0], totals[len(totals)-1]
+	return paid(first) > 0 && paid(last) <= 0 && 0 <= last.total && last.total < first.total
+}
+
+// offerHistory adds to Part.Histories if the part's last event is a sum whose lines have different times. A version has
 // its own time of change, and a total from a parent does not depend on the lines.
 func (o *orderSums) offerHistory(part *Part, sum orderLine) {
 	final, totals := part.Events[len(part.Events)-1], sum.history.accumulate()
-	if len(totals) < 2 || totals[0].total <= 0 || *final.ItemsTotal < 0 || sum.changedAt != noChangeTime || sum.shared.total != nil {
+	var events []experiment.Event
+	switch {
+	case len(totals) < 2 || sum.changedAt != noChangeTime || sum.shared.total != nil:
 		return
-	}
-	events := make([]experiment.Event, len(totals))
-	for i, t := range totals {
-		e := final
-		if e.OccurredAt = time.UnixMicro(t.microsecond).UTC(); i < len(totals)-1 {
-			sum.at, sum.total = e.OccurredAt, new(min(max(t.total, 0), experiment.MaxAmount))
-			if sum.discounts != nil {
-				sum.discounts = new(min(max(t.discounts, 0), experiment.MaxAmount))
-			}
-			// A later file can have only the earlier lines. Its sum then needs another ID than this total.
-			e.ID = experiment.EventID(uuid.NewSHA1(uuid.UUID(o.deriveID(sum)), []byte("history")))
-			e.ItemsTotal, e.Discounts = sum.total, o.findDiscounts(sum)
-		}
-		events[i] = e
+	case *final.ItemsTotal < 0 && !sum.hasPurchase:
+		events = o.buildRefunds(sum, totals)
+	case *final.ItemsTotal >= 0 && totals[0].total > 0:
+		events = o.buildTotals(sum, totals, final)
+	default:
+		return
 	}
 	if part.Histories == nil {
 		part.Histories = map[experiment.EventID][]experiment.Event{}
 	}
 	part.Histories[final.ID] = events
+}
+
+// buildRefunds returns one refund for each change of the running totals. A refund has the ID that its lines would yield in a file of their own.
+func (o *orderSums) buildRefunds(sum orderLine, totals history) (events []experiment.Event) {
+	var previous change
+	for _, t := range totals {
+		if t.total < previous.total {
+			events = append(events, o.buildEvent(sum.withChange(change{t.microsecond, t.total - previous.total, t.discounts - previous.discounts})))
+			previous = t
+		}
+	}
+	return events
+}
+
+// buildTotals returns an event for each of the running totals. The last event is final, at the time of its last line.
+func (o *orderSums) buildTotals(sum orderLine, totals history, final experiment.Event) []experiment.Event {
+	limit := func(amount int64) int64 { return min(max(amount, 0), experiment.MaxAmount) }
+	events := make([]experiment.Event, len(totals))
+	for i, t := range totals {
+		if sum.isRepaid(totals[:i+1]) {
+			t.total = 0
+		}
+		events[i] = o.buildEvent(sum.withChange(change{t.microsecond, limit(t.total), limit(t.discounts)}))
+		// A later file can have only the earlier lines. Its sum then needs another ID than this total.
+		events[i].ID = experiment.EventID(uuid.NewSHA1(uuid.UUID(events[i].ID), []byte("history")))
+	}
+	last := &events[len(events)-1]
+	final.OccurredAt = last.OccurredAt
+	*last = final
+	return events
+}
+
+// withChange returns a copy of the sum with another time and other amounts, and without a history.
+func (l *orderLine) withChange(c change) orderLine {
+	sum := *l
+	if sum.at, sum.total, sum.history = time.UnixMicro(c.microsecond).UTC(), &c.total, nil; sum.discounts != nil {
+		sum.discounts = &c.discounts
+	}
+	return sum
 }

@@ -158,6 +158,17 @@ func TestSumLines_keepsParentsApart(t *testing.T) {
 	}
 }
 
+func TestSumLines_cancelsAnOrderWhosePaymentIsReturned(t *testing.T) {
+	t.Parallel()
+	c := compileFeed(t, "to: {events: {unit: u, occurred_at: at, items_total: sum, discounts: off, amounts: minor, currency: EUR, order: o, sum_lines: true}}")
+	for line, want := range map[string]int64{"02T10:00:00Z,-90": 0, "02T10:00:00Z,-89": 11, "01T10:00:00Z,-90": 10} { // The last line is a voucher.
+		_, all := convertFile(t, c, "o,u,at,sum,off\n1,a,2026-01-01T10:00:00Z,100,10\n1,a,2026-01-"+line+",0\n")
+		if len(all.Events) != 1 || *all.Events[0].ItemsTotal != want {
+			t.Errorf("the line %s gives %+v, want the total %d", line, all.Events, want)
+		}
+	}
+}
+
 func TestSumLines_subtractsAnOrdersDiscountOnce(t *testing.T) {
 	t.Parallel()
 	const mapping = "to: {events: {unit: u, occurred_at: at, type_column: type, refund_types: refund, purchase_types: paid, items_total: price, " +

@@ -27,7 +27,7 @@ type Part struct {
 	// stores that total instead of the sum if the sum has the time of a stored order, because the lines then repeat the whole order.
 	Cancellations map[experiment.EventID]experiment.Event
 	// Histories has the successive totals of each sum in Events whose lines have different times, by the sum's ID. The last total is the
-	// sum at the time of its last line. The loader stores the new totals instead of the sum.
+	// sum at the time of its last line. The loader stores the new totals instead of the sum. A sum of returns has its separate refunds instead.
 	Histories map[experiment.EventID][]experiment.Event
 
 	Events      []experiment.Event

@@ -58,6 +58,9 @@ func (r *run) dateSums(ctx context.Context, part *convert.Part) (events []experi
 	if e := r.To.Events; !e.SumLines || e.ChangedAt != "" {
 		return part.Events, nil, nil
 	}
+	if err := r.splitRefunds(ctx, part); err != nil {
+		return nil, nil, fmt.Errorf("look up the stored sums of returns: %w", err)
+	}
 	stored, err := r.readStoredSums(ctx, part.Events)
 	if err != nil {
 		return nil, nil, fmt.Errorf("look up the times of summed orders: %w", err)
@@ -81,6 +84,36 @@ func (r *run) dateSums(ctx context.Context, part *convert.Part) (events []experi
 	}
 	return events, describeIDs("order", shortened, "the file lacks the order's earliest line, and its sum replaces the stored total; "+
 		"if the order's lines are in several files, load a file that has all of them"), nil
+}
+
+// splitRefunds replaces each sum of returns by its separate refunds, unless an earlier release has stored the sum.
+func (r *run) splitRefunds(ctx context.Context, part *convert.Part) error {
+	var ids [][16]byte
+	for _, e := range part.Events {
+		if part.Histories[e.ID] != nil && *e.ItemsTotal < 0 {
+			ids = append(ids, e.ID)
+		}
+	}
+	if len(ids) == 0 {
+		return nil
+	}
+	stored, err := queryRows[struct{ ID [16]byte }](ctx, r.o.Store.DB, `SELECT id FROM event WHERE id = ANY ($1::uuid[])`, ids)
+	if err != nil {
+		return err
+	}
+	for _, row := range stored {
+		delete(part.Histories, row.ID)
+	}
+	var events []experiment.Event
+	for _, e := range part.Events {
+		if refunds := part.Histories[e.ID]; refunds != nil && *e.ItemsTotal < 0 {
+			events = append(events, refunds...)
+		} else {
+			events = append(events, e)
+		}
+	}
+	part.Events = events
+	return nil
 }
 
 // readStoredSums returns the stored totals by the index of the event.

@@ -81,3 +81,15 @@ func TestSumLines_matchesTheLinesAtEveryCutoff(t *testing.T) {
 		}
 	}
 }
+
+func TestSumLines_datesEachReturnByItsOwnLine(t *testing.T) {
+	t.Parallel()
+	b := newFixture(t)
+	b.startRunner()
+	b.applyFeed(orders)
+	load := b.newFeedLoader()
+	load(orderLine("o", "ann:100"))
+	load(orderLine("o", "ann:-20:12"))
+	load(orderLine("o", "ann:-20:12"), orderLine("o", "ann:-30:14"), orderLine("o", "ann:-5:14"))
+	b.expectQuery(`SELECT extract(hour FROM occurred_at AT TIME ZONE 'UTC')::integer, items_total FROM event ORDER BY 1`, "10,10000 12,-2000 14,-3500")
+}
