@@ -231,3 +231,23 @@ func TestFunnel_warnsOfStepsInTheWrongOrder(t *testing.T) {
 		expectText(s.t, s.readCurrentReport(), "only because a step is dated a few seconds before")
 	})
 }
+
+func TestFunnel_warnsOfAStepThatHasOnlyADate(t *testing.T) {
+	t.Parallel()
+	runOnBothEngines(t, withFunnel, func(s *story) {
+		a, b, midnight := s.exposeNewUnits("a", 30), s.exposeNewUnits("b", 30), s.now().Truncate(day).Add(2*day)
+		s.advanceClock(4 * day)
+		expect := func(ids []string, purchasedAt time.Time, want ...string) {
+			var events []experiment.Event
+			for _, id := range ids {
+				events = append(events, newRoundsEvent(id, midnight.Add(14*time.Hour+time.Second), 1), purchase(id, purchasedAt, 100, "EUR"))
+			}
+			s.importEvents(s.t, events...)
+			if got := s.readCurrentReport().DisorderedFunnels; !slices.Equal(got, want) {
+				s.t.Errorf("with purchases at %v, the funnels %q are disordered, want %q", purchasedAt, got, want)
+			}
+		}
+		expect(a, midnight.Add(-day))
+		expect(b, midnight, s.d.Metrics[0].Key)
+	})
+}

@@ -180,6 +180,14 @@ func TestReport_warnsOfOrderProblems(t *testing.T) {
 		s.importEvents(s.t, voucher, newOrder(user, "refunded", at, -10), purchase(user, at, 70, "EUR"), purchase(user, at, 70, "EUR"))
 		s.advanceClock(time.Minute)
 		expectText(s.t, s.readCurrentReport(), "If these events are line items", "discounts above their total", "equal refunds with one timestamp", "equal purchases")
+		s.importEvents(s.t, newOrder(user, "net", at, 100), newOrder(user, "net", s.now(), -30))
+		s.advanceClock(time.Minute)
+		if got := s.readCurrentReport().OrderProblems; slices.Contains(got, "net_totals") {
+			s.t.Errorf("a refund has the problems %q", got)
+		}
+		s.importEvents(s.t, newOrder(user, "net", s.now(), 70))
+		s.advanceClock(time.Minute)
+		expectText(s.t, s.readCurrentReport(), "equals their earlier total less their refunds")
 	})
 }
 

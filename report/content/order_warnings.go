@@ -52,6 +52,7 @@ const (
 	ExcessDiscounts   = "excess_discounts"   // an order's discounts exceed its total
 	RepeatedRefunds   = "repeated_refunds"   // the API has received equal refunds of an order with one timestamp
 	RepeatedPurchases = "repeated_purchases" // the API has received equal purchases without an order ID with one timestamp
+	NetTotals         = "net_totals"         // the API has received a total that equals another total less the order's refunds
 	StrayTotals       = "stray_totals"       // an order's ID has another total under another user's ID
 	LateStates        = "late_states"        // an order's first version describes the order as it was after the end of the report
 )
@@ -71,6 +72,8 @@ func (r Report) orderWarnings() (out []string) {
 			"event ID, void the copy, and keep the ID in retries.",
 		RepeatedPurchases: "Some users have equal purchases with one timestamp and without an order ID, which all count. If a purchase was sent twice, " +
 			"void the copy. Give purchases an order ID, so that each order counts once.",
+		NetTotals: "Some orders have a total that equals their earlier total less their refunds. The refunds are still subtracted, and so may count twice. " +
+			"Send either the refund or the lower total, and void the other event.",
 		LateStates: "Some orders count as they were after the end of this report, because xpd first received them in that state. Later corrections and " +
 			"cancellations can therefore be included. To exclude them, import the orders' earlier versions with --changed-at-column.",
 		StrayTotals: "Some order IDs have another total under a second user's ID, and that total does not correct the order. If the total is a correction, " +

@@ -36,8 +36,8 @@ func (r Report) scopeWarnings() (warnings []string) {
 			"that step. Start the funnel with a step that follows the exposure.")
 	}
 	for _, key := range r.DisorderedFunnels {
-		warnings = append(warnings, "Many units drop out of the funnel "+key+" only because a step is dated a few seconds before the preceding step. Check the clocks "+
-			"of the senders. In SQL, now() is the start of the transaction, so give xpd.track the argument occurred_at => now() if an order's time is now().")
+		warnings = append(warnings, "Many units drop out of the funnel "+key+" only because a step is dated a few seconds before the preceding step, or has only a date. "+
+			"Send the full time, and check the clocks of the senders. In SQL, now() is the start of the transaction, so give xpd.track the argument occurred_at => now() if an order's time is now().")
 	}
 	for _, key := range r.RetriedFunnels {
 		warnings = append(warnings, "Some units complete the funnel "+key+" only in a later attempt, and their share depends on the treatment. These units do not count, "+

@@ -154,6 +154,11 @@ func (q *Query) secondSQL(at string) string {
 	return q.choose(`date_bin('1 second', `+at+`, 'epoch')`, `(`+at+` - `+at+` % 1000000)`)
 }
 
+// mayBeDateSQL is the equivalent of rowid.MayBeDate.
+func (q *Query) mayBeDateSQL(at string) string {
+	return q.choose(`date_bin('15 minutes', `+at+`, 'epoch') = `+at, at+` % 900000000 = 0`)
+}
+
 // matchesSQL returns the condition that the event e has all the given properties, with values that print like the given values.
 func (q *Query) matchesSQL(where experiment.Conditions) string {
 	conditions := []string{`e.properties IS NOT NULL`}

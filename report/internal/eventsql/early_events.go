@@ -69,7 +69,7 @@ func (s Scope) FindEarlyFunnels(ctx context.Context, e experiment.Experiment) (k
 }
 
 // FindDisorderedFunnels returns the keys of the funnels that many units fail only because a step is dated shortly before the preceding step.
-// Two clocks can cause that, and so can a transaction that dates an order by its start.
+// Two clocks can cause that, and so can a transaction that dates an order by its start, or a step that has only a date.
 func (s Scope) FindDisorderedFunnels(ctx context.Context, e experiment.Experiment) (keys []string, err error) {
 	s.breakdown, s.segment = nil, 0
 	for _, m := range analysis.MetricsOf(e) {
@@ -103,7 +103,8 @@ func (s Scope) hasDisorderedSteps(ctx context.Context, m experiment.Metric) (boo
 SELECT count(DISTINCT early.unit_key) AS lost, count(DISTINCT CASE WHEN unit.step > `+previous+` THEN unit.unit_key END) AS reached
 FROM (SELECT unit_key, max(step) AS step, max(entered) AS entered FROM (`+stepsSQL(q, s, m)+`) taken GROUP BY unit_key) unit
 LEFT JOIN (`+stepEventsSQL(q, s, s.stepFilter(m, i))+`) early
-	ON early.unit_key = unit.unit_key AND unit.step = `+previous+` AND early.occurred_at >= unit.entered + `+q.Arg(-within, "interval"))
+	ON early.unit_key = unit.unit_key AND unit.step = `+previous+` AND early.occurred_at > unit.entered + CASE WHEN `+q.mayBeDateSQL(`early.occurred_at`)+`
+		THEN `+q.Arg(-24*time.Hour, "interval")+` ELSE `+q.Arg(-within-time.Microsecond, "interval")+` END`)
 		if err != nil || row.Lost >= max(minUnits, row.Reached/oneIn) {
 			return err == nil, err
 		}

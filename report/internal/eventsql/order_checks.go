@@ -116,6 +116,8 @@ SELECT DISTINCT problem FROM (
 			THEN '`+content.LineItems+`'
 		WHEN bool_and(coalesce(discounts, 0) > items_total) FILTER (WHERE items_total > 0) THEN '`+content.ExcessDiscounts+`'
 		WHEN count(*) FILTER (WHERE `+isSentRefund+`) > count(DISTINCT (items_total, occurred_at)) FILTER (WHERE `+isSentRefund+`) THEN '`+content.RepeatedRefunds+`'
+		WHEN min(items_total) FILTER (WHERE items_total >= 0 AND `+ordertable.NotFromFileSQL+`) = nullif(max(items_total) + sum(items_total) FILTER (WHERE items_total < 0), 0)
+			AND order_id IS NOT NULL THEN '`+content.NetTotals+`'
 		WHEN order_id IS NULL AND count(*) FILTER (WHERE `+ordertable.NotFromFileSQL+`) > 1 THEN '`+content.RepeatedPurchases+`'
 	END AS problem
 	FROM counted

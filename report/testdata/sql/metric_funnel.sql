@@ -631,7 +631,7 @@ CROSS JOIN LATERAL (
   WHERE unit_key = unit_sample.unit_key AND occurred_at BETWEEN exposed_at - interval '1 hour' AND exposed_at AND type = $2
 ) e;
 
--- $2 = rounds, $3 = -336h0m0s, $4 = -1m0s, $5 = rounds, $6 = -336h0m0s, $7 = -1m0s, $10 = 5m0s, $11 = 999.999ms, $12 = 5m0s, $13 = -1m0s, $16 = 5m0s, $17 = 999.999ms, $18 = 5m0s, $19 = -1m0s, $20 = -10s
+-- $2 = rounds, $3 = -336h0m0s, $4 = -1m0s, $5 = rounds, $6 = -336h0m0s, $7 = -1m0s, $10 = 5m0s, $11 = 999.999ms, $12 = 5m0s, $13 = -1m0s, $16 = 5m0s, $17 = 999.999ms, $18 = 5m0s, $19 = -1m0s, $20 = -24h0m0s, $21 = -10.000001s
 SELECT count(DISTINCT early.unit_key) AS lost, count(DISTINCT CASE WHEN unit.step > 2 THEN unit.unit_key END) AS reached
 FROM (SELECT unit_key, max(step) AS step, max(entered) AS entered FROM (WITH step1 AS (
       SELECT unit_key, treatment, min(exposed) AS exposed, min(occurred_at) AS reached, min(occurred_at) AS began, bool_and(unsigned) AS unsigned,
@@ -789,4 +789,5 @@ LEFT JOIN (
           WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)) told) told
       WHERE true AND decided0) purchase) judged
   WHERE fate = 'counts' AND stands AND NOT cancelled) early
-ON early.unit_key = unit.unit_key AND unit.step = 2 AND early.occurred_at >= unit.entered + $20::interval;
+ON early.unit_key = unit.unit_key AND unit.step = 2 AND early.occurred_at > unit.entered + CASE WHEN date_bin('15 minutes', early.occurred_at, 'epoch') = early.occurred_at
+  THEN $20::interval ELSE $21::interval END;
