@@ -15,23 +15,23 @@ import (
 // storedSumsSQL reads the totals that files have stored for the orders $1. A sum has the unit $2, the event ID $3, the time $4 and the total $5. The
 // first column is a zero-based index into these arrays, and the other columns are those of storedSum.
 const storedSumsSQL = `
-SELECT batch.i - 1, stored.* FROM unnest($1::text[], $2::uuid[], $3::uuid[], $4::timestamptz[], $5::bigint[]) WITH ORDINALITY batch (order_id, unit_key, id, at, total, i)
+SELECT batch.i - 1, own.*, batch.total IS NOT NULL AND own.latest IS NULL AND EXISTS (
+	SELECT FROM event e WHERE ` + isStoredSumSQL + ` AND e.occurred_at = batch.at AND e.items_total = batch.total OFFSET 0)
+FROM unnest($1::text[], $2::uuid[], $3::uuid[], $4::timestamptz[], $5::bigint[]) WITH ORDINALITY batch (order_id, unit_key, id, at, total, i)
 CROSS JOIN LATERAL (
-	SELECT min(occurred_at) FILTER (WHERE is_own), max(occurred_at) FILTER (WHERE is_own), max(occurred_at) FILTER (WHERE id = batch.id),
-		bool_or(occurred_at = batch.at AND items_total = batch.total)
-	FROM (
-		SELECT e.id, e.occurred_at, e.items_total, e.unit_key = batch.unit_key AS is_own FROM event e
-		WHERE e.order_id = batch.order_id AND ` + ordertable.IndexedSQL + ` AND e.type = 'purchase' AND e.items_total >= 0 AND NOT ` + ordertable.FromTableSQL + `
-	) total
-	HAVING count(*) > 0
-) stored`
+	SELECT min(occurred_at), max(occurred_at) AS latest, max(occurred_at) FILTER (WHERE id = batch.id)
+	FROM (SELECT e.id, e.occurred_at FROM event e WHERE ` + isStoredSumSQL + ` AND e.unit_key = batch.unit_key OFFSET 0) total
+) own
+WHERE batch.order_id IS NOT NULL`
+
+const isStoredSumSQL = `e.order_id = batch.order_id AND ` + ordertable.IndexedSQL + ` AND e.type = 'purchase' AND e.items_total >= 0 AND NOT ` + ordertable.FromTableSQL
 
 // storedSum describes the stored totals of a sum's order.
 type storedSum struct {
 	Index            int
 	Earliest, Latest *time.Time // of the totals of the sum's unit
 	StoredAt         *time.Time // the time of the sum itself, if it is stored
-	HasEqualTotal    bool       // some unit has a total with the sum's time and amount
+	HasEqualTotal    bool       // the sum has a history and is new for its unit, but another unit has a total with the sum's time and amount
 }
 
 // listTotals returns the events that represent a sum. The last event has the sum's ID and amounts.
@@ -61,7 +61,7 @@ func (r *run) dateSums(ctx context.Context, part *convert.Part) (events []experi
 	if err := r.splitRefunds(ctx, part); err != nil {
 		return nil, nil, fmt.Errorf("look up the stored sums of returns: %w", err)
 	}
-	stored, err := r.readStoredSums(ctx, part.Events)
+	stored, err := r.readStoredSums(ctx, part)
 	if err != nil {
 		return nil, nil, fmt.Errorf("look up the times of summed orders: %w", err)
 	}
@@ -117,12 +117,15 @@ func (r *run) splitRefunds(ctx context.Context, part *convert.Part) error {
 }
 
 // readStoredSums returns the stored totals by the index of the event.
-func (r *run) readStoredSums(ctx context.Context, events []experiment.Event) (map[int]storedSum, error) {
-	n := len(events)
+func (r *run) readStoredSums(ctx context.Context, part *convert.Part) (map[int]storedSum, error) {
+	events, n := part.Events, len(part.Events)
 	orders, units, ids, times, totals := make([]*string, n), make([][16]byte, n), make([][16]byte, n), make([]time.Time, n), make([]*int64, n)
 	for i, e := range events {
-		if units[i], ids[i], times[i], totals[i] = e.Unit.Key(), e.ID, e.OccurredAt, e.ItemsTotal; isOrderTotal(e) {
+		if units[i], ids[i], times[i] = e.Unit.Key(), e.ID, e.OccurredAt; isOrderTotal(e) {
 			orders[i] = &events[i].Order
+		}
+		if part.Histories[e.ID] != nil {
+			totals[i] = e.ItemsTotal
 		}
 	}
 	rows, err := queryRows[storedSum](ctx, r.o.Store.DB, storedSumsSQL, orders, units, ids, times, totals)
