@@ -169,6 +169,8 @@ func (s Scope) WindowCutoff(window time.Duration) time.Time {
 	end := s.Horizon
 	if s.until == nil && s.asOf == nil && window%time.Hour == 0 {
 		end = end.Truncate(time.Hour)
+	} else if s.asOf != nil && s.asOf.Equal(end) && !end.Equal(s.dateRange.To) { // The data of that very moment count too.
+		end = end.Add(time.Microsecond)
 	}
 	return end.Add(-lastMomentOf(window))
 }
