@@ -28,6 +28,18 @@ func fromAllOrdersSQL(q *Query, s Scope, since time.Time) string {
 	WHERE e.type = 'purchase' AND e.order_id IS NOT NULL AND coalesce(e.sender, 1) = 1 AND ` + isKnown
 }
 
+// PostgreSQL expects the many conditions on exposed units to leave about one purchase, and would then compare each purchase with each
+// other event. joinWithoutLoopSQL and hasOrderInSQL leave the planner no such choice.
+
+// joinWithoutLoopSQL returns a join that PostgreSQL cannot run as a nested loop. The caller must ignore the rows without a match.
+func joinWithoutLoopSQL(q *Query) string { return q.choose(`FULL JOIN`, `JOIN`) }
+
+// hasOrderInSQL is true if a table has the order ID. IS TRUE keeps PostgreSQL from turning the condition into a join.
+func hasOrderInSQL(q *Query, orderID, table string) string {
+	condition := orderID + ` IN (SELECT order_id FROM ` + table + `)`
+	return q.choose(`(`+condition+`) IS TRUE`, condition)
+}
+
 // CountStrayRefunds counts the counted orders that have a refund or a cancellation since a time under another user's ID. A refund reaches its order through its
 // unit, and the report's other queries never read the events of a guest's ID. If that ID has an order with the same order ID, the refund
 // is stray only if both orders were placed together, and the counted order has no refund. An order ID that several buyers have identifies no order.
@@ -48,8 +60,10 @@ WITH refund AS MATERIALIZED (
 	`+fromAllOrdersSQL(q, s, since)+` AND e.items_total <= 0
 )
 SELECT count(*) AS orders FROM (
-	SELECT total.order_id FROM (`+orders+`) total JOIN refund ON refund.order_id = total.order_id
-	WHERE EXISTS (SELECT 1 FROM refund) AND NOT total.late AND total.occurred_at >= total.exposed + `+q.Arg(-s.tolerance, "interval")+`
+	SELECT total.order_id FROM (
+		SELECT * FROM (`+orders+`) seen
+		WHERE EXISTS (SELECT 1 FROM refund) AND `+hasOrderInSQL(q, `order_id`, `refund`)+` AND NOT late AND occurred_at >= exposed + `+q.Arg(-s.tolerance, "interval")+`
+	) total `+joinWithoutLoopSQL(q)+` refund ON refund.order_id = total.order_id
 	GROUP BY total.order_id
 	HAVING count(DISTINCT total.unit_key) FILTER (WHERE total.items_total > 0) = 1 AND (
 		bool_or(`+isForeign+` AND is_refund AND refund.placed_at IS NULL)
@@ -64,14 +78,13 @@ SELECT count(*) AS orders FROM (
 func strayTotalsSQL(q *Query, s Scope, since time.Time) string {
 	return `
 	SELECT '` + content.StrayTotals + `' AS problem
-	FROM counted total JOIN (
+	FROM (SELECT * FROM counted WHERE items_total > 0) total ` + joinWithoutLoopSQL(q) + ` (
 		SELECT *, count(*) OVER (PARTITION BY order_id) AS persons FROM (
 			SELECT e.order_id, coalesce(m.person, e.unit_key) AS person, min(e.occurred_at) AS first_at, min(e.items_total) AS lowest, max(e.items_total) AS highest
-			` + fromAllOrdersSQL(q, s, since) + ` AND e.items_total > 0 AND e.order_id IN (SELECT order_id FROM counted)
+			` + fromAllOrdersSQL(q, s, since) + ` AND e.items_total > 0 AND ` + hasOrderInSQL(q, `e.order_id`, `counted`) + `
 			GROUP BY 1, 2
 		) named
 	) other ON other.order_id = total.order_id AND other.persons <= 2 AND other.person <> total.unit_key
-	WHERE total.items_total > 0
 	GROUP BY total.order_id, total.unit_key
 	HAVING count(DISTINCT other.person) = 1 AND min(other.first_at) >= min(total.occurred_at) - ` + q.Arg(experiment.ClockSkew, "interval") + `
 		AND NOT (bool_or(total.items_total = other.lowest) AND bool_or(total.items_total = other.highest))`

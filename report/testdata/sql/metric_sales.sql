@@ -331,18 +331,20 @@ WITH refund AS MATERIALIZED (
 )
 SELECT count(*) AS orders FROM (
   SELECT total.order_id FROM (
-    SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.order_id, e.items_total
-    FROM event e JOIN (
-      SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
-        greatest(a.exposed_at, a.assigned_at) AS exposed
-      FROM (SELECT *, unit_key AS id FROM (
-          SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
-          FROM assignment a
-          LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
-          WHERE a.run_id = $1) s) a
-      WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
-    WHERE e.type = 'purchase') total JOIN refund ON refund.order_id = total.order_id
-  WHERE EXISTS (SELECT 1 FROM refund) AND NOT total.late AND total.occurred_at >= total.exposed + $4::interval
+    SELECT * FROM (
+      SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.order_id, e.items_total
+      FROM event e JOIN (
+        SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
+          greatest(a.exposed_at, a.assigned_at) AS exposed
+        FROM (SELECT *, unit_key AS id FROM (
+            SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
+            FROM assignment a
+            LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
+            WHERE a.run_id = $1) s) a
+        WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
+      WHERE e.type = 'purchase') seen
+    WHERE EXISTS (SELECT 1 FROM refund) AND (order_id IN (SELECT order_id FROM refund)) IS TRUE AND NOT late AND occurred_at >= exposed + $4::interval
+  ) total FULL JOIN refund ON refund.order_id = total.order_id
   GROUP BY total.order_id
     HAVING count(DISTINCT total.unit_key) FILTER (WHERE total.items_total > 0) = 1 AND (
       bool_or(total.items_total > 0 AND refund.person <> total.unit_key AND is_refund AND refund.placed_at IS NULL)
@@ -382,15 +384,14 @@ SELECT DISTINCT problem FROM (
   GROUP BY unit_key, order_id, CASE WHEN order_id IS NULL THEN occurred_at END, CASE WHEN order_id IS NULL THEN items_total END, coalesce(sender, 1)
   UNION ALL
   SELECT 'stray_totals' AS problem
-  FROM counted total JOIN (
+  FROM (SELECT * FROM counted WHERE items_total > 0) total FULL JOIN (
     SELECT *, count(*) OVER (PARTITION BY order_id) AS persons FROM (
       SELECT e.order_id, coalesce(m.person, e.unit_key) AS person, min(e.occurred_at) AS first_at, min(e.items_total) AS lowest, max(e.items_total) AS highest
       FROM event e TABLESAMPLE SYSTEM (least(100, 100.0 * 20000 * 8192 / greatest(1, (SELECT sum(heap_bytes)::bigint FROM event_partition)))) REPEATABLE (1) LEFT JOIN alias m ON m.unit_key = e.unit_key
-      WHERE e.type = 'purchase' AND e.order_id IS NOT NULL AND coalesce(e.sender, 1) = 1 AND e.occurred_at >= $5::timestamptz AND NOT (false) AND e.items_total > 0 AND e.order_id IN (SELECT order_id FROM counted)
+      WHERE e.type = 'purchase' AND e.order_id IS NOT NULL AND coalesce(e.sender, 1) = 1 AND e.occurred_at >= $5::timestamptz AND NOT (false) AND e.items_total > 0 AND (e.order_id IN (SELECT order_id FROM counted)) IS TRUE
       GROUP BY 1, 2
     ) named
   ) other ON other.order_id = total.order_id AND other.persons <= 2 AND other.person <> total.unit_key
-  WHERE total.items_total > 0
   GROUP BY total.order_id, total.unit_key
     HAVING count(DISTINCT other.person) = 1 AND min(other.first_at) >= min(total.occurred_at) - $6::interval
     AND NOT (bool_or(total.items_total = other.lowest) AND bool_or(total.items_total = other.highest))

@@ -459,18 +459,20 @@ WITH refund AS MATERIALIZED (
 )
 SELECT count(*) AS orders FROM (
   SELECT total.order_id FROM (
-    SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, coalesce(e.valid_from, e.occurred_at) > $6::timestamptz AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.order_id, e.items_total
-    FROM event e JOIN (
-      SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
-        greatest(a.exposed_at, a.assigned_at) AS exposed
-      FROM (SELECT *, unit_key AS id FROM (
-          SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
-          FROM (SELECT * FROM assignment WHERE imported_at IS NULL OR imported_at <= '2126-01-10T00:00:00Z'::timestamptz) a
-          LEFT JOIN (SELECT * FROM exposure WHERE imported_at IS NULL OR imported_at <= '2126-01-10T00:00:00Z'::timestamptz) x ON x.unit_key = a.unit_key AND x.run_id = $1
-          WHERE a.run_id = $1) s) a
-      WHERE a.exposed_at IS NOT NULL AND greatest(a.exposed_at, a.assigned_at) < $4::timestamptz AND a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM (SELECT * FROM assignment_conflict WHERE imported_at IS NULL OR imported_at <= '2126-01-10T00:00:00Z'::timestamptz) c WHERE run_id = $1) AND greatest(a.exposed_at, a.assigned_at) <= $5::timestamptz) a ON a.id = e.unit_key
-    WHERE (e.type = 'purchase' OR e.type = '(moved purchase)' AND (e.valid_until > $2::timestamptz OR e.valid_until > $3::timestamptz)) AND (e.valid_from > $3::timestamptz) IS NOT TRUE AND e.received_at <= $7::timestamptz) total JOIN refund ON refund.order_id = total.order_id
-  WHERE EXISTS (SELECT 1 FROM refund) AND NOT total.late AND total.occurred_at >= total.exposed + $12::interval
+    SELECT * FROM (
+      SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, coalesce(e.valid_from, e.occurred_at) > $6::timestamptz AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.order_id, e.items_total
+      FROM event e JOIN (
+        SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
+          greatest(a.exposed_at, a.assigned_at) AS exposed
+        FROM (SELECT *, unit_key AS id FROM (
+            SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
+            FROM (SELECT * FROM assignment WHERE imported_at IS NULL OR imported_at <= '2126-01-10T00:00:00Z'::timestamptz) a
+            LEFT JOIN (SELECT * FROM exposure WHERE imported_at IS NULL OR imported_at <= '2126-01-10T00:00:00Z'::timestamptz) x ON x.unit_key = a.unit_key AND x.run_id = $1
+            WHERE a.run_id = $1) s) a
+        WHERE a.exposed_at IS NOT NULL AND greatest(a.exposed_at, a.assigned_at) < $4::timestamptz AND a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM (SELECT * FROM assignment_conflict WHERE imported_at IS NULL OR imported_at <= '2126-01-10T00:00:00Z'::timestamptz) c WHERE run_id = $1) AND greatest(a.exposed_at, a.assigned_at) <= $5::timestamptz) a ON a.id = e.unit_key
+      WHERE (e.type = 'purchase' OR e.type = '(moved purchase)' AND (e.valid_until > $2::timestamptz OR e.valid_until > $3::timestamptz)) AND (e.valid_from > $3::timestamptz) IS NOT TRUE AND e.received_at <= $7::timestamptz) seen
+    WHERE EXISTS (SELECT 1 FROM refund) AND (order_id IN (SELECT order_id FROM refund)) IS TRUE AND NOT late AND occurred_at >= exposed + $12::interval
+  ) total FULL JOIN refund ON refund.order_id = total.order_id
   GROUP BY total.order_id
     HAVING count(DISTINCT total.unit_key) FILTER (WHERE total.items_total > 0) = 1 AND (
       bool_or(total.items_total > 0 AND refund.person <> total.unit_key AND is_refund AND refund.placed_at IS NULL)
@@ -510,15 +512,14 @@ SELECT DISTINCT problem FROM (
   GROUP BY unit_key, order_id, CASE WHEN order_id IS NULL THEN occurred_at END, CASE WHEN order_id IS NULL THEN items_total END, coalesce(sender, 1)
   UNION ALL
   SELECT 'stray_totals' AS problem
-  FROM counted total JOIN (
+  FROM (SELECT * FROM counted WHERE items_total > 0) total FULL JOIN (
     SELECT *, count(*) OVER (PARTITION BY order_id) AS persons FROM (
       SELECT e.order_id, coalesce(m.person, e.unit_key) AS person, min(e.occurred_at) AS first_at, min(e.items_total) AS lowest, max(e.items_total) AS highest
       FROM event e TABLESAMPLE SYSTEM (least(100, 100.0 * 20000 * 8192 / greatest(1, (SELECT sum(heap_bytes)::bigint FROM event_partition)))) REPEATABLE (1) LEFT JOIN alias m ON m.unit_key = e.unit_key
-      WHERE e.type = 'purchase' AND e.order_id IS NOT NULL AND coalesce(e.sender, 1) = 1 AND e.occurred_at >= $14::timestamptz AND NOT (coalesce(e.valid_from, e.occurred_at) > $15::timestamptz) AND e.received_at <= $16::timestamptz AND e.items_total > 0 AND e.order_id IN (SELECT order_id FROM counted)
+      WHERE e.type = 'purchase' AND e.order_id IS NOT NULL AND coalesce(e.sender, 1) = 1 AND e.occurred_at >= $14::timestamptz AND NOT (coalesce(e.valid_from, e.occurred_at) > $15::timestamptz) AND e.received_at <= $16::timestamptz AND e.items_total > 0 AND (e.order_id IN (SELECT order_id FROM counted)) IS TRUE
       GROUP BY 1, 2
     ) named
   ) other ON other.order_id = total.order_id AND other.persons <= 2 AND other.person <> total.unit_key
-  WHERE total.items_total > 0
   GROUP BY total.order_id, total.unit_key
     HAVING count(DISTINCT other.person) = 1 AND min(other.first_at) >= min(total.occurred_at) - $17::interval
     AND NOT (bool_or(total.items_total = other.lowest) AND bool_or(total.items_total = other.highest))
