@@ -5,8 +5,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"hash/fnv"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/xpd-platform/xpd/client"
@@ -33,6 +35,7 @@ type orderSums struct {
 	refunds       int64 // the number of negative sums
 	repeated      int64 // the number of orders with several versions
 	joined        int64 // the number of sums whose lines have several parents
+	copied        int64 // the number of sums that have identical lines
 	ignored       ignored.Tally
 }
 
@@ -67,7 +70,7 @@ func (o *orderSums) buildKey(l Line, fields []string, e experiment.Event) orderK
 // addLine records the purchase of the line at a position, which is events[0]. If the line is rejected, so is its whole order.
 func (o *orderSums) addLine(position int64, l Line, fields []string, events []experiment.Event, isRejected bool) error {
 	const maxOrderBytes = 1024 // No valid line has such a long order ID, so the rest of the ID does not matter.
-	line := orderLine{position: position, parent: l.parent}
+	line := orderLine{position: position, parent: l.parent, digest: digestCells(l.Cells)}
 	if isRejected {
 		order := o.target.order(fields)
 		line.order, line.no = order[:min(len(order), maxOrderBytes)], l.No
@@ -75,12 +78,21 @@ func (o *orderSums) addLine(position int64, l Line, fields []string, events []ex
 		line.orderKey, line.at, line.total, line.discounts = o.buildKey(l, fields, e), e.OccurredAt, e.ItemsTotal, e.Discounts
 		line.changedAt, line.hasPurchase = changeTimeOf(e), e.ItemsTotal != nil && *e.ItemsTotal > 0
 		line.shared, line.properties = o.findSharedAmounts(l, e), encodeProperties(e.Properties)
+		line.cleared = strings.Join(e.ClearedProperties, clearedSeparator)
 	}
 	if line.order == "" {
 		return nil
 	}
 	o.record = line.appendTo(o.record[:0])
 	return o.store(&o.lines)
+}
+
+func digestCells(cells []string) int64 {
+	digest := fnv.New64a()
+	for _, cell := range cells {
+		_, _ = digest.Write(append([]byte(cell), 0)) // A hash returns no errors.
+	}
+	return int64(digest.Sum64() >> 1)
 }
 
 // lineReader reads the lines in the order of their keys.
@@ -109,11 +121,16 @@ func (r *lineReader) advance() {
 }
 
 // readSum adds up the lines that have the key of the current line. The sum has the properties of the first line. Unless
-// tally is nil, readSum counts the other values of properties in tally.
+// tally is nil, readSum counts the other values of properties in tally. Copies are found only among an order's first lines.
 func (r *lineReader) readSum(tally *ignored.Tally) orderLine {
-	sum, previous := r.line, r.line
+	const maxDigests = 200
+	sum, previous, digests := r.line, r.line, []int64{r.line.digest}
 	for r.advance(); r.line.orderKey == sum.orderKey; r.advance() {
 		l := &r.line
+		sum.hasCopies = sum.hasCopies || slices.Contains(digests, l.digest)
+		if len(digests) < maxDigests {
+			digests = append(digests, l.digest)
+		}
 		sum.addToHistory(l)
 		sum.total, sum.discounts = addAmounts(sum.total, l.total), addAmounts(sum.discounts, l.discounts)
 		sum.addSharedAmounts(&previous, l)
@@ -218,6 +235,8 @@ func (o *orderSums) storePurchases(r *lineReader, order string) (err error) {
 		}
 		if sum.hasSeveralParents {
 			o.joined++
+		} else if sum.hasCopies && sum.parent == 0 { // One object lists each of its lines once.
+			o.copied++
 		}
 		if version = cmp.Or(version, sum.version); sum.version != 0 && sum.version != version && !isRepeated {
 			o.repeated, isRepeated = o.repeated+1, true
@@ -265,6 +284,9 @@ func (o *orderSums) forEachPurchase(do func(orderLine, experiment.Event) error) 
 func (o *orderSums) buildEvent(sum orderLine) experiment.Event {
 	e := o.buildPurchase(sum)
 	e.ID, e.Properties = o.deriveID(sum), decodeProperties(sum.properties)
+	if sum.cleared != "" {
+		e.ClearedProperties = strings.Split(sum.cleared, clearedSeparator)
+	}
 	if sum.isRepaid(sum.history.accumulate()) {
 		e.ItemsTotal = new(int64)
 	}
@@ -278,13 +300,15 @@ func (o *orderSums) offerCancellation(part *Part, sum orderLine) {
 	if !sum.hasPurchase || e.Order == "" || *e.ItemsTotal >= 0 {
 		return
 	}
-	if sum.total, sum.shared, sum.history = new(int64), (sharedAmounts{}), nil; sum.discounts != nil {
-		sum.discounts = new(int64)
+	cancelled := sum
+	if cancelled.total, cancelled.shared, cancelled.history = new(int64), (sharedAmounts{}), nil; sum.discounts != nil {
+		cancelled.discounts = new(int64)
 	}
 	if part.Cancellations == nil {
 		part.Cancellations = map[experiment.EventID]experiment.Event{}
 	}
-	part.Cancellations[e.ID] = o.buildEvent(sum)
+	part.Cancellations[e.ID] = o.buildEvent(cancelled)
+	o.offerHistory(part, sum, part.Cancellations[e.ID])
 }
 
 // takeRejection returns the reason why the order of the line at a position was rejected, or "". r is a reader of
@@ -307,6 +331,10 @@ func (o *orderSums) listRemarks() []string {
 	if o.joined > 0 {
 		notes = append(notes, fmt.Sprintf("the lines of some orders or refunds (%d) are in several objects, and are added up: "+
 			"if these objects are copies or versions, export each of them once", o.joined))
+	}
+	if o.copied > 0 {
+		notes = append(notes, fmt.Sprintf("some orders or refunds (%d) have identical lines, which are added up: "+
+			"if these lines are copies, export each line once", o.copied))
 	}
 	if o.refunds > 0 && !o.target.ownRefunds {
 		notes = append(notes, fmt.Sprintf("refunds (%d) are subtracted from the orders that they name, and are not counted if those orders are unknown: "+

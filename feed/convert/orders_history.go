@@ -6,8 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/google/uuid"
-
 	"github.com/xpd-platform/xpd/experiment"
 )
 
@@ -58,13 +56,18 @@ func (d *decoder) readHistory() (h history) {
 	return h
 }
 
-// accumulate returns the running totals. Lines that follow each other within experiment.ClockSkew are one change. The first total has the time
-// of its first line, and any other total has the time of its last line.
+// isSeparateFrom reports whether c is a new change of the order. The lines of one checkout can be minutes apart, but a return can follow at once.
+func (c change) isSeparateFrom(previous change) bool {
+	gap := time.Duration(c.microsecond-previous.microsecond) * time.Microsecond
+	return gap > experiment.ClockSkew || gap >= time.Second && c.total < 0 && previous.total > 0
+}
+
+// accumulate returns the running totals. The first total has the time of its first line, and any other total has the time of its last line.
 func (h history) accumulate() (totals history) {
 	var sum change
 	for i, c := range h {
 		sum = change{c.microsecond, sum.total + c.total, sum.discounts + c.discounts}
-		if i == len(h)-1 || h[i+1].microsecond-c.microsecond > experiment.ClockSkew.Microseconds() {
+		if i == len(h)-1 || h[i+1].isSeparateFrom(c) {
 			totals = append(totals, sum)
 		}
 	}
@@ -85,10 +88,10 @@ func (l *orderLine) isRepaid(totals history) bool {
 	return paid(first) > 0 && paid(last) <= 0 && 0 <= last.total && last.total < first.total
 }
 
-// offerHistory adds to Part.Histories if the part's last event is a sum whose lines have different times. A version has
+// offerHistory adds to Part.Histories if final stands for a sum whose lines have different times. A version has
 // its own time of change, and a total from a parent does not depend on the lines.
-func (o *orderSums) offerHistory(part *Part, sum orderLine) {
-	final, totals := part.Events[len(part.Events)-1], sum.history.accumulate()
+func (o *orderSums) offerHistory(part *Part, sum orderLine, final experiment.Event) {
+	totals := sum.history.accumulate()
 	var events []experiment.Event
 	switch {
 	case len(totals) < 2 || sum.changedAt != noChangeTime || sum.shared.total != nil:
@@ -96,7 +99,7 @@ func (o *orderSums) offerHistory(part *Part, sum orderLine) {
 	case *final.ItemsTotal < 0 && !sum.hasPurchase:
 		events = o.buildRefunds(sum, totals)
 	case *final.ItemsTotal >= 0 && totals[0].total > 0:
-		events = o.buildTotals(sum, totals, final)
+		events = o.buildTotals(sum, totals)
 	default:
 		return
 	}
@@ -118,8 +121,8 @@ func (o *orderSums) buildRefunds(sum orderLine, totals history) (events []experi
 	return events
 }
 
-// buildTotals returns an event for each of the running totals. The last event is final, at the time of its last line.
-func (o *orderSums) buildTotals(sum orderLine, totals history, final experiment.Event) []experiment.Event {
+// buildTotals returns an event for each of the running totals. The ID of an event depends on its time, because an order can return to an earlier total.
+func (o *orderSums) buildTotals(sum orderLine, totals history) []experiment.Event {
 	limit := func(amount int64) int64 { return min(max(amount, 0), experiment.MaxAmount) }
 	events := make([]experiment.Event, len(totals))
 	for i, t := range totals {
@@ -127,12 +130,7 @@ func (o *orderSums) buildTotals(sum orderLine, totals history, final experiment.
 			t.total = 0
 		}
 		events[i] = o.buildEvent(sum.withChange(change{t.microsecond, limit(t.total), limit(t.discounts)}))
-		// A later file can have only the earlier lines. Its sum then needs another ID than this total.
-		events[i].ID = experiment.EventID(uuid.NewSHA1(uuid.UUID(events[i].ID), []byte("history")))
 	}
-	last := &events[len(events)-1]
-	final.OccurredAt = last.OccurredAt
-	*last = final
 	return events
 }
 

@@ -28,6 +28,7 @@ type orderLine struct {
 	position int64 // counts the lines of the input from 1; for a sum, that of the first line
 	no       int64 // the number of a rejected line
 	parent   int64 // Line.parent; for a sum, that of the last line
+	digest   int64 // of the line's cells
 
 	at               time.Time
 	changedAt        changeTime
@@ -35,12 +36,17 @@ type orderLine struct {
 	shared           sharedAmounts
 	hasPurchase      bool   // the line, or a line of the sum, has a positive total
 	properties       string // the result of encodeProperties
+	cleared          string // Event.ClearedProperties, separated by clearedSeparator
 
 	// These fields are set only for sums.
 	history           history
 	hasSeveralParents bool // not encoded
 	hasMixedAmounts   bool // the parents disagree on an amount of the whole order; not encoded
+	hasCopies         bool // two lines are equal in every cell; not encoded
 }
+
+// clearedSeparator is in no property's name.
+const clearedSeparator = "\x00"
 
 // changeTime is the time of change of a line or a sum in Unix microseconds, or one of the following constants.
 type changeTime int64
@@ -86,7 +92,7 @@ func (l *orderLine) appendTo(b []byte) []byte {
 	b = appendBool(appendText(b, l.order), l.valid)
 	b = appendText(appendText(b, l.unit), l.currency)
 	b = appendPosition(binary.AppendVarint(binary.AppendVarint(binary.AppendVarint(b, l.load), l.refund), l.version), l.position)
-	for _, n := range []int64{l.no, l.parent, l.at.Unix(), int64(l.at.Nanosecond()), int64(l.changedAt)} {
+	for _, n := range []int64{l.no, l.parent, l.digest, l.at.Unix(), int64(l.at.Nanosecond()), int64(l.changedAt)} {
 		b = binary.AppendVarint(b, n)
 	}
 	for _, amount := range []*int64{l.total, l.discounts, l.shared.total, l.shared.discounts} {
@@ -94,7 +100,7 @@ func (l *orderLine) appendTo(b []byte) []byte {
 			b = binary.AppendVarint(b, *amount)
 		}
 	}
-	return append(l.history.appendTo(appendBool(b, l.hasPurchase)), l.properties...)
+	return append(appendText(l.history.appendTo(appendBool(b, l.hasPurchase)), l.cleared), l.properties...)
 }
 
 // readLine decodes the result of orderLine.appendTo.
@@ -103,10 +109,11 @@ func (d *decoder) readLine() orderLine {
 		orderKey: orderKey{
 			order: d.readText(), valid: d.readBool(), unit: d.readText(), currency: d.readText(), load: d.readInt(), refund: d.readInt(), version: d.readInt(),
 		},
-		position: d.readPosition(), no: d.readInt(), parent: d.readInt(), at: time.Unix(d.readInt(), d.readInt()).UTC(), changedAt: changeTime(d.readInt()),
+		position: d.readPosition(), no: d.readInt(), parent: d.readInt(), digest: d.readInt(),
+		at: time.Unix(d.readInt(), d.readInt()).UTC(), changedAt: changeTime(d.readInt()),
 		total: d.readAmount(), discounts: d.readAmount(), shared: sharedAmounts{d.readAmount(), d.readAmount()}, hasPurchase: d.readBool(),
 	}
-	l.history = d.readHistory()
+	l.history, l.cleared = d.readHistory(), d.readText()
 	l.properties = string(d.rest)
 	return l
 }

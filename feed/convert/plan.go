@@ -24,10 +24,10 @@ type Part struct {
 	ReadAt time.Time // for the rows of a query: a time before the rows were read, which the loader sets
 
 	// Cancellations has a total of 0 for each negative sum in Events that also has positive lines, by the sum's ID. The loader
-	// stores that total instead of the sum if the sum has the time of a stored order, because the lines then repeat the whole order.
+	// stores that total instead of the sum if the lines are the whole order: the sum has the time of a stored order, or begins with the purchase.
 	Cancellations map[experiment.EventID]experiment.Event
-	// Histories has the successive totals of each sum in Events whose lines have different times, by the sum's ID. The last total is the
-	// sum at the time of its last line. The loader stores the new totals instead of the sum. A sum of returns has its separate refunds instead.
+	// Histories has the successive totals of each sum or cancellation whose lines have different times, by its ID. The last total has
+	// the final amounts. The loader stores the new totals instead of the sum. A sum of returns has its separate refunds instead.
 	Histories map[experiment.EventID][]experiment.Event
 
 	Events      []experiment.Event
@@ -200,7 +200,7 @@ func (p *Plan) Parts(ctx context.Context, size, first int, do func(no int, part 
 			err := cmp.Or(ctx.Err(), w.flushIfFull())
 			w.part.Events, w.bytes = append(w.part.Events, e), w.bytes+sum.estimateSize()
 			p.orders.offerCancellation(w.part, sum)
-			p.orders.offerHistory(w.part, sum)
+			p.orders.offerHistory(w.part, sum, e)
 			return err
 		})
 		if err != nil {

@@ -95,7 +95,7 @@ func TestSumLines_cancelsAnOrderWhoseReturnsExceedItsPurchases(t *testing.T) {
 			orderLine("exchange", "bob:-50:12"), orderLine("exchange", "bob:40:12"),
 			orderLine("refund", "cat:-20"),
 			orderLine("new", "dan:50"), orderLine("new", "dan:-55:12"), orderLine(other, "eve:1"))
-		b.expectQuery(`SELECT * FROM (`+latestTotalSQL+`) totals WHERE order_id NOT LIKE 'other%'`, "excess,0 exchange,5000 refund,5000")
-		b.expectQuery(`SELECT order_id, items_total FROM event WHERE items_total < 0 ORDER BY 1`, "exchange,-1000 new,-500 refund,-2000")
+		b.expectQuery(`SELECT * FROM (`+latestTotalSQL+`) totals WHERE order_id NOT LIKE 'other%'`, "excess,0 exchange,5000 new,0 refund,5000")
+		b.expectQuery(`SELECT order_id, items_total FROM event WHERE items_total < 0 ORDER BY 1`, "exchange,-1000 refund,-2000")
 	}
 }

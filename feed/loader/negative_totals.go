@@ -83,23 +83,46 @@ func (s *scan) cancelNegativeOrders(ctx context.Context, lines []convert.Line, e
 	), nil
 }
 
-// cancelNegativeSums replaces the sums of a file's part that describe a stored order by their cancellations; see convert.Part.Cancellations.
+// wholeOrdersSQL returns the event IDs $1 whose order $2 has a stored total with the time $3. If $5 is true, it is also enough that
+// the unit $4 has no total of the order, from any source, that is more than $6 earlier.
+const wholeOrdersSQL = `
+SELECT batch.id FROM unnest($1::uuid[], $2::text[], $3::timestamptz[], $4::uuid[], $5::boolean[]) batch (id, order_id, at, unit_key, may_be_new)
+WHERE EXISTS (
+		SELECT FROM event e
+		WHERE e.order_id = batch.order_id AND ` + ordertable.IndexedSQL + ` AND e.occurred_at = batch.at AND e.type = 'purchase' AND e.items_total >= 0)
+	OR batch.may_be_new AND NOT EXISTS (
+		SELECT FROM event e
+		WHERE e.unit_key = batch.unit_key AND e.order_id = batch.order_id AND e.occurred_at < batch.at - $6::interval
+			AND e.type = 'purchase' AND e.items_total >= 0
+		OFFSET 0)`
+
+// cancelNegativeSums replaces the sums of a file's part that describe a whole order by their cancellations; see convert.Part.Cancellations.
 func (r *run) cancelNegativeSums(ctx context.Context, part *convert.Part) error {
 	if len(part.Cancellations) == 0 {
 		return nil
 	}
+	var ids, units [][16]byte
 	var orders []string
 	var times []time.Time
-	for _, e := range part.Cancellations {
-		orders, times = append(orders, e.Order), append(times, e.OccurredAt)
+	var mayBeNew []bool // The order's earliest lines are purchases.
+	for id, e := range part.Cancellations {
+		ids, units, orders, times = append(ids, id), append(units, e.Unit.Key()), append(orders, e.Order), append(times, e.OccurredAt)
+		mayBeNew = append(mayBeNew, part.Histories[e.ID] != nil)
 	}
-	placed, err := r.findPlacedOrders(ctx, orders, times)
+	rows, err := queryRows[struct{ ID [16]byte }](ctx, r.o.Store.DB, wholeOrdersSQL, ids, orders, times, units, mayBeNew, experiment.ClockSkew)
+	if err != nil {
+		return fmt.Errorf("look up the orders of negative sums: %w", err)
+	}
+	isWhole := map[experiment.EventID]bool{}
+	for _, row := range rows {
+		isWhole[row.ID] = true
+	}
 	for i, e := range part.Events {
-		if cancellation, has := part.Cancellations[e.ID]; has && placed[e.Order] {
-			part.Events[i] = cancellation
+		if isWhole[e.ID] {
+			part.Events[i] = part.Cancellations[e.ID]
 		}
 	}
-	return err
+	return nil
 }
 
 // findPlacedOrders returns the set of the orders that have a stored total with the given time.

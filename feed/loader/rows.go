@@ -49,7 +49,7 @@ func (r *run) writePart(ctx context.Context, part *convert.Part, reload bool, ho
 		if err := r.cancelNegativeSums(ctx, part); err != nil {
 			return err
 		}
-		events, remarks, err := r.dateSums(ctx, part)
+		events, remarks, err := r.dateSums(ctx, part, reload)
 		if err != nil {
 			return err
 		}

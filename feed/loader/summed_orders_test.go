@@ -4,9 +4,11 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
+	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/report"
 	"github.com/xpd-platform/xpd/report/content"
@@ -92,4 +94,58 @@ func TestSumLines_datesEachReturnByItsOwnLine(t *testing.T) {
 	load(orderLine("o", "ann:-20:12"))
 	load(orderLine("o", "ann:-20:12"), orderLine("o", "ann:-30:14"), orderLine("o", "ann:-5:14"))
 	b.expectQuery(`SELECT extract(hour FROM occurred_at AT TIME ZONE 'UTC')::integer, items_total FROM event ORDER BY 1`, "10,10000 12,-2000 14,-3500")
+}
+
+// A | separates the files, and the events are listed as hour,total. Loading all files again must change nothing.
+func TestSumLines_storesEachChangeOnce(t *testing.T) {
+	t.Parallel()
+	cases := []struct{ name, files, events, want string }{
+		{"total-returns", "ann:100 | ann:100 ann:20:11 | ann:100 ann:20:11 ann:-20:12", "10,100 11,120 12,100", "ann=100"},
+		{"total-returns-in-one-file", "ann:100 | ann:100 ann:-100:11 ann:100:12", "10,100 11,0 12,100", "ann=100"},
+		{"later-line-is-removed", "ann:100 | ann:100 ann:20:11 | ann:100", "10,100 11,120 11,100", "ann=100"},
+		{"later-line-is-edited", "ann:100 ann:20:11 | ann:100 ann:30:11 | ann:100 ann:30:11 ann:5:12", "10,100 11,120 11,130 12,135", "ann=135"},
+		{"return-exceeds-a-new-order", "ann:100 ann:-105:12", "10,100 12,0", "ann=0"},
+		{"return-exceeds-a-stored-order", "ann:100 | ann:100 ann:-105:12", "10,100 12,0", "ann=0"},
+		{"purchase-is-in-an-earlier-file", "ann:100 | ann:5:11 ann:-25:12", "10,100 11,-20", "ann=100"},
+	}
+	b := newFixture(t)
+	b.startRunner()
+	b.applyFeed(orders)
+	load := b.newFeedLoader()
+	for _, c := range cases {
+		for file := range strings.SplitSeq(c.files, " | ") {
+			var lines []string
+			for line := range strings.FieldsSeq(file) {
+				lines = append(lines, orderLine(c.name, line))
+			}
+			load(lines...)
+		}
+	}
+	for range 2 {
+		for _, c := range cases {
+			b.expectQuery(`SELECT extract(hour FROM occurred_at AT TIME ZONE 'UTC')::integer, items_total / 100 FROM event WHERE order_id = '`+c.name+`'
+				ORDER BY occurred_at, received_at`, c.events)
+			b.expectOrder(c.name, c.want)
+		}
+		b.awaitRuns(b.Run(t.Context(), "f", client.FeedRange{From: time.Unix(1, 0)}))
+	}
+}
+
+func TestSumLines_cancelsAnOrderThatIsReturnedAtOnce(t *testing.T) {
+	t.Parallel()
+	b := newFixture(t)
+	b.startRunner()
+	b.applyFeed(orders)
+	b.newFeedLoader()(orderLine("returned", "ann:100"), "returned,ann,2026-01-01T10:00:30Z,-100", orderLine("voucher", "ben:100"), orderLine("voucher", "ben:-100"))
+	b.expectQuery(`SELECT order_id, items_total FROM event ORDER BY 1, occurred_at`, "returned,10000 returned,0 voucher,0")
+}
+
+func TestSumLines_reportsIdenticalLines(t *testing.T) {
+	t.Parallel()
+	b := newFixture(t)
+	b.startRunner()
+	b.applyFeed(orders)
+	remarks := b.newFeedLoader()(orderLine("copied", "ann:10"), orderLine("copied", "ann:20"), orderLine("copied", "ann:10"),
+		orderLine("other", "ann:10"), orderLine("other", "ann:10:11"))
+	b.expectContains(remarks, "some orders or refunds (1) have identical lines")
 }
