@@ -107,7 +107,7 @@ func fileRow(m message) map[string]any {
 	if m.Value != nil {
 		row["value"] = *m.Value
 	}
-	if m.Type == shopmodel.Purchase {
+	if m.Type == shopmodel.Purchase || m.Type == refundType {
 		row["total"], row["discounts"], row["currency"] = m.Total, m.Discounts, m.Currency
 	}
 	if m.orderID != "" {
@@ -117,6 +117,16 @@ func fileRow(m message) map[string]any {
 }
 
 func (f *fixture) importCSV(messages []message, columns csvimport.Events) {
+	if len(messages) > 0 {
+		f.importFile(".csv", f.encodeCSV(messages), columns)
+	}
+}
+
+// encodeCSV returns nil if there are no messages.
+func (f *fixture) encodeCSV(messages []message) []byte {
+	if len(messages) == 0 {
+		return nil
+	}
 	records := [][]string{fileHeader}
 	for _, m := range messages {
 		row, cells := fileRow(m), make([]string, len(fileHeader))
@@ -129,9 +139,7 @@ func (f *fixture) importCSV(messages []message, columns csvimport.Events) {
 	}
 	var text bytes.Buffer
 	testkit.NoError(f.t, csv.NewWriter(&text).WriteAll(records))
-	if len(messages) > 0 {
-		f.importFile(".csv", text.Bytes(), columns)
-	}
+	return text.Bytes()
 }
 
 func (f *fixture) importJSON(messages []message) {

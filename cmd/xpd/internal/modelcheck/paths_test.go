@@ -34,6 +34,7 @@ var paths = []path{
 	{"json", viaJSON, (*sender).sendAsPurchases},
 	{"versions", viaCSV, (*sender).sendAsVersionsFile},
 	{overlapPath, viaHTTP, (*sender).sendAsPurchases},
+	{linesPath, viaCSV, (*sender).sendAsLines},
 }
 
 // channel is the transport of a message.
@@ -53,6 +54,8 @@ const (
 	viaTimeCursor    channel = "time cursor"    // writes to a table of orders that a feed reads by updated_at
 	viaIntegerCursor channel = "integer cursor" // writes to a table of orders that a feed reads by a revision number
 	viaVersionsFile  channel = "versions file"  // a file of orders with a column for the time of change
+	viaLines         channel = "lines"          // a CSV file of line items
+	viaNestedLines   channel = "nested lines"   // a JSON file with an object and its line items for each version of an order
 )
 
 func (c channel) isFile() bool { return c == viaCSV || c == viaJSON }

@@ -66,13 +66,20 @@ const (
   amounts: minor, currency_column: currency, properties: [device, version, zip, member, plan, price]}`
 )
 
-var queryFeeds = []struct {
-	via                     channel
-	name, query, cursor, to string
+// In shopFeeds, $DIR stands for the fixture's directory.
+var shopFeeds = []struct {
+	via            channel
+	name, from, to string
 }{
-	{viaFeed, "events", eventsQuery, "occurred_at", toEvents},
-	{viaTimeCursor, "by-time", ordersQuery + "orders_by_time", "updated_at", toOrders},
-	{viaIntegerCursor, "by-revision", ordersQuery + "orders_by_revision", "revision", toOrders},
+	{viaFeed, "events", fromQuery(eventsQuery, "occurred_at"), toEvents},
+	{viaTimeCursor, "by-time", fromQuery(ordersQuery+"orders_by_time", "updated_at"), toOrders},
+	{viaIntegerCursor, "by-revision", fromQuery(ordersQuery+"orders_by_revision", "revision"), toOrders},
+	{viaLines, "lines", "{address: '$DIR/lines', settle: 0s}", toSums},
+	{viaNestedLines, "nested-lines", "{address: '$DIR/nested-lines', settle: 0s}\nread: {rows: items}", toNestedSums},
+}
+
+func fromQuery(query, cursor string) string {
+	return fmt.Sprintf("{address: 'postgresql://shop@shop.invalid/shop', query: %q, cursor: %s}", query, cursor)
 }
 
 func (f *fixture) openShop(cluster *pgtest.Cluster) *shop {
@@ -118,23 +125,30 @@ func (s feedSource) Connect(ctx context.Context) (*pgconn.PgConn, error) {
 
 func (feedSource) Close() {}
 
+func (s *shop) openSource(o source.Options) (loader.Source, error) {
+	if o.Feed.From.Kind() == feed.PostgreSQL {
+		return feedSource{pool: s.pool}, nil
+	}
+	o.Keys, o.Dir, o.Patience = func(string) string { return "" }, s.dir, time.Minute
+	return source.Open(o)
+}
+
 func (s *shop) startFeeds() {
-	for _, q := range queryFeeds {
-		definition, err := feed.Parse(fmt.Sprintf(
-			"name: %s\nschedule: manual\nfrom: {address: 'postgresql://shop@shop.invalid/shop', query: %q, cursor: %s}\nto:\n events: %s", q.name, q.query, q.cursor, q.to))
+	for _, q := range shopFeeds {
+		definition, err := feed.Parse(fmt.Sprintf("name: %s\nschedule: manual\nfrom: %s\nto:\n events: %s", q.name, strings.ReplaceAll(q.from, "$DIR", s.dir), q.to))
 		testkit.NoError(s.t, err)
 		testkit.NoError(s.t, s.feeds.Apply(s.t.Context(), definition))
 	}
 }
 
-// runFeeds runs the feeds whose tables have changed.
+// runFeeds runs the feeds whose sources have changed.
 func (s *shop) runFeeds(messages map[channel][]message) {
 	runner := loader.New(loader.Options{
 		Store: s.feeds, Rows: s.node.Store.Feeding(), Logger: slog.New(slog.DiscardHandler), Registry: prometheus.NewRegistry(), TempDir: s.dir,
-		Open: func(source.Options) (loader.Source, error) { return feedSource{pool: s.pool}, nil },
+		Open: s.openSource,
 	}).Task()
 	defer runner.Stop()
-	for _, q := range queryFeeds {
+	for _, q := range shopFeeds {
 		if len(messages[q.via]) == 0 {
 			continue
 		}
@@ -166,6 +180,7 @@ func (s *shop) write(messages map[channel][]message) {
 	if len(messages[viaTrigger])+len(messages[viaTrack]) > 0 {
 		s.drainQueue()
 	}
+	s.writeLineFiles(messages)
 	s.runFeeds(messages)
 }
 

@@ -10,6 +10,8 @@ import (
 
 // This file has the paths on which xpd gets the versions of an order's row.
 
+const shippingCost = 490
+
 // sendByTrigger expresses every change. An insert dates from the placing, and every other write from its statement.
 func (s *sender) sendByTrigger(o shopmodel.Order) []shopmodel.Order {
 	s.writeRows(o, viaTrigger)
@@ -36,7 +38,6 @@ func (s *sender) sendByTrigger(o shopmodel.Order) []shopmodel.Order {
 // even if its total includes shipping. However, a copy from an SDK can have a property that the table lacks. sendLateCopy returns the order
 // with that property.
 func (s *sender) sendLateCopy(o shopmodel.Order) shopmodel.Order {
-	const shippingCost = 490
 	first := o.Versions[0]
 	isTooEarly := len(o.Versions) > 1 && o.Versions[1].At.Sub(first.PlacedAt) < 2*time.Second
 	if first.Status != shopmodel.Paid || isTooEarly || !s.oneIn(3) {
@@ -113,8 +114,12 @@ func (s *sender) sendByIntegerCursor(o shopmodel.Order) []shopmodel.Order {
 	return s.sendRefunds(seen, o.Refunds)
 }
 
-// sendAsVersionsFile exports every version, with a total of 0 unless the order is paid. The first dates from the placing.
 func (s *sender) sendAsVersionsFile(o shopmodel.Order) []shopmodel.Order {
+	return s.exportVersions(o, viaVersionsFile)
+}
+
+// exportVersions exports every version, with a total of 0 unless the order is paid. The first dates from the placing.
+func (s *sender) exportVersions(o shopmodel.Order, via channel) []shopmodel.Order {
 	seen := shopmodel.Order{ID: o.ID, Versions: slices.Clone(o.Versions)}
 	for i, v := range seen.Versions {
 		if v.Status != shopmodel.Paid {
@@ -123,7 +128,7 @@ func (s *sender) sendAsVersionsFile(o shopmodel.Order) []shopmodel.Order {
 	}
 	first := &seen.Versions[0]
 	first.ChangedAt, first.DatedAt, first.ArrivedAt = first.PlacedAt, first.At, endOfRound(roundOf(first.At))
-	s.writeRows(seen, viaVersionsFile)
+	s.writeRows(seen, via)
 	return s.sendRefunds(seen, o.Refunds)
 }
 
