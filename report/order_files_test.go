@@ -157,6 +157,33 @@ func TestOrders_keepTheTimeOfPlacingOfTheirFirstFile(t *testing.T) {
 	})
 }
 
+// The file's versions have only dates, and the application has sent each order at a later time of that day.
+func TestOrders_keepTheirTimeOfDayAgainstVersionsWithOnlyDates(t *testing.T) {
+	t.Parallel()
+	runOnBothEngines(t, func(d *experiment.Definition) { d.Metrics = salesMetrics() }, func(s *story) {
+		date := s.now().Truncate(day).Add(day)
+		s.advanceClock(date.Add(13 * time.Hour).Sub(s.now()))
+		buyers, placed := s.exposeNewUnits("a", 4), date.Add(14*time.Hour+7*time.Minute)
+		s.advanceClock(placed.Sub(s.now()))
+		var sent []experiment.Event
+		for _, buyer := range buyers {
+			sent = append(sent, newOrder(buyer, buyer, placed, 50))
+		}
+		s.importEvents(s.t, sent...)
+		version := func(buyer int, total int64, days time.Duration) experiment.Event {
+			return changedAt(newOrder(buyers[buyer], buyers[buyer], date, total), date.Add(days*day))
+		}
+		for range 2 {
+			s.advanceClock(3 * day)
+			s.loadRows(version(0, 50, 0), version(1, 30, 0), version(2, 7, 1), version(3, 50, 0), version(3, 200, 2))
+			r := s.readCurrentReport().Metrics[0].Results[0]
+			if got := r.Value.Value * float64(r.Units); math.Abs(got-287) > 0.01 {
+				s.t.Errorf("the sales are %.0f, want 287", got)
+			}
+		}
+	})
+}
+
 // The application retries the purchase hours after the table has corrected the order. The event has no creation stamp.
 func TestOrders_delayedPurchaseDoesNotUndoAVersion(t *testing.T) {
 	t.Parallel()

@@ -13,6 +13,7 @@ import (
 type knownOrder struct {
 	row       eventRow
 	at        time.Time // the time that the row is to have
+	timeOfDay time.Time // if the row has only a date, the time on that day at which the application has reported the order
 	isOnlyRow bool      // the batch has no other total of the order
 	otherAt   time.Time // the earliest time of those other totals
 	isStored  bool      // an earlier batch has stored the row, which is not among the totals below
@@ -59,6 +60,11 @@ func (o *knownOrder) sortTotals(stored []twin) {
 	if i := o.findFirstReported(totals); i >= 0 && (o.isOnlyRow || o.otherAt.Sub(totals[i].at) > experiment.ClockSkew) && totals[i].fields.itemsTotal > 0 {
 		if lead := totals[i].at.Sub(o.at); lead > experiment.ClockSkew && lead <= sameDayWithin {
 			o.at = totals[i].at
+		}
+	}
+	if i := slices.IndexFunc(totals, twin.isFromAPI); i >= 0 && !isPrecise(o.row.event.OccurredAt) && totals[i].fields.itemsTotal > 0 {
+		if lead := totals[i].at.Sub(o.row.event.OccurredAt); lead > experiment.ClockSkew && lead <= sameDayWithin {
+			o.timeOfDay = totals[i].at
 		}
 	}
 	for _, t := range totals {

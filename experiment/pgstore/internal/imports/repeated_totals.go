@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 
@@ -28,8 +29,20 @@ type totalsPlan struct {
 
 	isSkipped map[experiment.EventID]bool
 	edited    map[experiment.EventID]*experiment.Event
+	placedAt  map[datedOrder]time.Time // the times of placing for the versions that have only a date
 
 	undone, voided, discounted, undiscounted []string // order IDs
+}
+
+// datedOrder is an order with the time of placing that a row states, in Unix microseconds.
+type datedOrder struct {
+	tables.OrderKey
+
+	at int64
+}
+
+func newDatedOrder(e *experiment.Event) datedOrder {
+	return datedOrder{tables.OrderKey{Unit: e.Unit, Order: e.Order}, e.OccurredAt.UnixMicro()}
 }
 
 func (p *totalsPlan) add(o knownOrder, isVersion, isCounted bool) {
@@ -47,6 +60,9 @@ func (p *totalsPlan) add(o knownOrder, isVersion, isCounted bool) {
 		p.undiscounted = append(p.undiscounted, e.Order)
 	}
 	if isVersion {
+		if !o.timeOfDay.IsZero() {
+			p.placedAt[newDatedOrder(&e)] = o.timeOfDay
+		}
 		return
 	}
 	if !o.at.Equal(e.OccurredAt) {
@@ -67,13 +83,20 @@ func (p *totalsPlan) add(o knownOrder, isVersion, isCounted bool) {
 
 // applyTo returns the batch without the skipped rows, and with the edited rows.
 func (p *totalsPlan) applyTo(b eventBatch) eventBatch {
-	if len(p.isSkipped)+len(p.edited) == 0 {
+	if len(p.isSkipped)+len(p.edited)+len(p.placedAt) == 0 {
 		return b
 	}
 	events := slices.DeleteFunc(slices.Clone(b.events), func(e experiment.Event) bool { return p.isSkipped[e.ID] })
 	for i := range events {
 		if e := p.edited[events[i].ID]; e != nil && e.ChangedAt.Equal(events[i].ChangedAt) {
 			events[i].OccurredAt, events[i].Discounts = e.OccurredAt, e.Discounts
+		}
+		e := &events[i]
+		if at, has := p.placedAt[newDatedOrder(e)]; has && b.file.isVersion(e) {
+			if !e.ChangedAt.Before(e.OccurredAt) && e.ChangedAt.Before(at) {
+				e.ChangedAt = at
+			}
+			e.OccurredAt = at
 		}
 	}
 	return b.withEvents(events)
@@ -87,7 +110,7 @@ func (p *totalsPlan) applyTo(b eventBatch) eventBatch {
 //   - A row is removed from the batch if it repeats a voided order. So is a plain row that repeats a total of the application, unless the
 //     row undoes the correction of another file, and a plain row of an order that has stayed with an erased buyer.
 func reconcileTotals(ctx context.Context, tx pgx.Tx, b *eventBatch) (notes []string, err error) {
-	plan := totalsPlan{isSkipped: map[experiment.EventID]bool{}, edited: map[experiment.EventID]*experiment.Event{}}
+	plan := totalsPlan{isSkipped: map[experiment.EventID]bool{}, edited: map[experiment.EventID]*experiment.Event{}, placedAt: map[datedOrder]time.Time{}}
 	found, twins, err := b.findRepetitions(ctx, tx, tables.IsOrderTotal)
 	if err == nil {
 		notes, err = completeTwins(ctx, tx, found)
