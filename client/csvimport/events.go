@@ -234,7 +234,10 @@ func (p *eventParser) recordExample(purchase client.ImportedEvent) {
 	if p.explainsUnit {
 		return
 	}
-	explanation := p.money.explainUnit(purchase.Currency)
+	var explanation string
+	if purchase.ItemsTotal == nil || *purchase.ItemsTotal != 0 { // 0 is the same in both units.
+		explanation = p.money.explainUnit(purchase.Currency)
+	}
 	if p.example == "" {
 		p.example = describePurchase(purchase) + explanation
 	} else if explanation != "" {

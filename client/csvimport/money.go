@@ -24,6 +24,7 @@ type moneyColumns struct {
 	mark                              cells.Mark // the decimal mark
 
 	firstInteger, firstDecimal string // the first nonzero integer and the first nonzero decimal
+	integerColumn              string // the name of the column that has firstInteger
 	firstPrice                 string // the first nonzero integer that is displayed like a price, such as 20 €
 	integersAreMajor           bool   // integers are in major units
 	hasDroppedZeros            bool   // a decimal has a single digit, which suggests that integers are in major units
@@ -112,7 +113,7 @@ func (m *moneyColumns) inspect(fields []string) bool {
 			// A single decimal digit shows that trailing zeros were dropped: 1234.5 was 1234.50, so 20 was 20.00.
 			m.hasDroppedZeros = m.hasDroppedZeros || a.Scale == 1
 		default:
-			m.firstInteger = firstNonEmpty(m.firstInteger, tabular.Trim(fields[index]))
+			m.firstInteger, m.integerColumn = firstNonEmpty(m.firstInteger, tabular.Trim(fields[index])), firstNonEmpty(m.integerColumn, m.names[i])
 		}
 	}
 	m.mixed.add(amounts)
@@ -202,17 +203,17 @@ func (m *moneyColumns) resolveFormat(scannedAll bool) error {
 	case suggestsMajor != suggestsMinor:
 		m.integersAreMajor, m.unitKnown = suggestsMajor, true
 	case m.firstInteger != "":
-		return m.ambiguityError(m.firstInteger)
+		return m.explainError(m.integerColumn, m.ambiguityError(m.firstInteger))
 	}
 	return nil
 }
 
 // ambiguityError returns the error for an integer amount that could be in minor or in major units.
 func (m *moneyColumns) ambiguityError(integer string) error {
-	return fmt.Errorf("%s: %w", m.names[0], &cells.DoubtError{
+	return &cells.DoubtError{
 		Text: integer, Readings: fmt.Sprintf("in minor units, such as cents, or in major units like %s in the same file", m.firstDecimal),
 		Decide: wholeAmountsAdvice,
-	})
+	}
 }
 
 // toMinorUnits converts an amount to minor units. It returns an error if the scan did not determine the amount's unit.

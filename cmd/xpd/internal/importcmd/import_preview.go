@@ -110,7 +110,8 @@ func (f importFlags) unitTypeWarning(ctx context.Context, c *client.Client, isEv
 		return fmt.Sprintf("no layer has the unit type %q, so no experiment counts these units: set --unit-type to one of %s",
 			f.unitType(), strings.Join(known, ", "))
 	case isEvents && f.UnitType == "" && len(known) > 1:
-		return fmt.Sprintf("the IDs are imported with the unit type %q, so experiments on other unit types ignore these events: set --unit-type to one of %s",
+		return fmt.Sprintf("the IDs are imported with the unit type %q, so experiments on other unit types ignore these events: "+
+			"to confirm or change the type, set --unit-type to one of %s",
 			f.unitType(), strings.Join(known, ", "))
 	}
 	return ""
