@@ -167,6 +167,11 @@ func TestOrders_fromTheAPIAndFromAFile(t *testing.T) {
 	testkit.Must(b.node.Store.ForgetUnit(t.Context(), experiment.Unit{Type: "user", ID: "ida"}))(t)
 	b.expectContains(load("erased,pseudonym,2026-01-02T10:01:02Z,5"), "under an erased buyer")
 	b.expectQuery(ofOrder("erased"), "")
+	load("forgotten,jo,2026-01-02T10:01:02Z,10")
+	testkit.Must(b.node.Store.ForgetUnit(t.Context(), experiment.Unit{Type: "user", ID: "jo"}))(t)
+	b.expectContains(load("forgotten,jo,2026-01-02T10:01:02Z,8"), "under an erased buyer")
+	b.expectQuery(ofOrder("forgotten"), "")
+	b.expectContains(load(",jo,2026-01-02T10:01:02Z,8"), "1 row of erased users")
 
 	loadVersions("versioned,fay,2026-01-02T10:01:02Z,5")
 	b.expectContains(load("versioned,fay,2026-01-02T10:01:02Z,5"), "only if the versions have them")

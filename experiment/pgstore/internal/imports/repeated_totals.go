@@ -17,6 +17,7 @@ const (
 		"to restore that total, send it through the API"
 	voidedOrderWarning       = "the row was skipped, because it repeats a purchase that was voided; to count the order again, send it through the API"
 	erasedOrderWarning       = "the row was skipped, because xpd has the order under an erased buyer; to correct the order, load the row with --changed-at-column"
+	erasedBuyerWarning       = "the row was skipped, because xpd may have the order under an erased buyer; remove that user from the source"
 	keptDiscountsNote        = "the row has no discounts, so the order keeps its stored discounts; to remove the discounts, give the row discounts of 0"
 	lostDiscountsWarning     = "the row has another total and no discounts, so the order loses the discounts of its earlier total; to keep them, load the discounts too"
 	versionPropertiesWarning = "the file's properties do not fully apply to %s, whose versions come from a trigger, a query or a file with times of change " +
@@ -108,7 +109,7 @@ func (p *totalsPlan) applyTo(b eventBatch) eventBatch {
 //   - The application's first total gets the row's new properties, because a report with an earlier cutoff does not read the row.
 //   - A row keeps the order's time of placing, and the discounts of the total that the row repeats.
 //   - A row is removed from the batch if it repeats a voided order. So is a plain row that repeats a total of the application, unless the
-//     row undoes the correction of another file, and a plain row of an order that has stayed with an erased buyer.
+//     row undoes the correction of another file, and a plain row of an order that may have stayed with an erased buyer.
 func reconcileTotals(ctx context.Context, tx pgx.Tx, b *eventBatch) (notes []string, err error) {
 	plan := totalsPlan{isSkipped: map[experiment.EventID]bool{}, edited: map[experiment.EventID]*experiment.Event{}, placedAt: map[datedOrder]time.Time{}}
 	found, twins, err := b.findRepetitions(ctx, tx, tables.IsOrderTotal)
@@ -130,7 +131,11 @@ func reconcileTotals(ctx context.Context, tx pgx.Tx, b *eventBatch) (notes []str
 	if err != nil {
 		return nil, err
 	}
-	*b = plan.applyTo(*b)
+	forgotten, erasureNotes, err := b.findErasedRows(ctx, tx, plan.isSkipped)
+	if err != nil {
+		return nil, err
+	}
+	*b, notes = plan.applyTo(*b), slices.Concat(notes, erasureNotes, describeOrders(forgotten, erasedBuyerWarning))
 	added, err := addOrderProperties(ctx, tx, plan.repeated, plan.corrections, plan.ofVersions)
 	return slices.Concat(notes, warnOfTwins(found), describeOrders(plan.undone, correctedTotalWarning), describeOrders(plan.voided, voidedOrderWarning),
 		describeOrders(erased, erasedOrderWarning), describeOrders(plan.discounted, keptDiscountsNote), describeOrders(plan.undiscounted, lostDiscountsWarning), added), err

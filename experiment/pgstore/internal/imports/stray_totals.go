@@ -11,6 +11,7 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/experiment/pgstore/internal/tables"
 	"github.com/xpd-platform/xpd/internal/ordertable"
+	"github.com/xpd-platform/xpd/internal/words"
 )
 
 // This file finds the plain totals of a file that would start an order although they only describe a change.
@@ -44,6 +45,49 @@ func (b eventBatch) findErasedOrders(ctx context.Context, tx pgx.Tx, isMarked ma
 		orders, isMarked[rows[i].id] = append(orders, rows[i].event.Order), true
 	}
 	return orders, nil
+}
+
+// newErasedRowsSQL returns the zero-based indexes of the new events $1 whose times $3 precede the erasure of their units $2.
+const newErasedRowsSQL = `
+SELECT ARRAY(
+	SELECT i - 1 FROM unnest($1::uuid[], $2::uuid[], $3::timestamptz[]) WITH ORDINALITY batch (id, unit_key, at, i)
+	WHERE at < erased_at(unit_key) AND NOT EXISTS (SELECT FROM event WHERE id = batch.id OFFSET 0))`
+
+// findErasedRows examines the new rows that precede the erasure of their user, and that xpd therefore cannot compare with that user's events. It
+// marks the plain totals and returns their order IDs, and returns a note on the other rows.
+func (b eventBatch) findErasedRows(ctx context.Context, tx pgx.Tx, isMarked map[experiment.EventID]bool) (orders, notes []string, err error) {
+	if b.file.IDs == experiment.IDsFromSender {
+		return nil, nil, nil
+	}
+	var latest *time.Time
+	if err := tx.QueryRow(ctx, `SELECT latest FROM erasure_state WHERE one AND isfinite(latest) UNION ALL SELECT NULL ORDER BY 1 LIMIT 1`).Scan(&latest); err != nil {
+		return nil, nil, fmt.Errorf("read the time of the latest erasure: %w", err)
+	}
+	var rows []eventRow
+	var units [][16]byte
+	var times []time.Time
+	for _, r := range b.rows {
+		if latest != nil && r.event.OccurredAt.Before(*latest) && !isMarked[r.id] && !b.file.isVersion(r.event) && !isOrderRefund(r.event) {
+			rows, units, times = append(rows, r), append(units, r.unit), append(times, r.event.OccurredAt)
+		}
+	}
+	if len(rows) == 0 {
+		return nil, nil, nil
+	}
+	var found []int
+	if err := tx.QueryRow(ctx, newErasedRowsSQL, idsOfEvents(rows), units, times).Scan(&found); err != nil {
+		return nil, nil, fmt.Errorf("find the rows of erased users: %w", err)
+	}
+	for _, i := range found {
+		if r := rows[i]; tables.IsOrderTotal(r.event) {
+			orders, isMarked[r.id] = append(orders, r.event.Order), true
+		}
+	}
+	if others := len(found) - len(orders); others > 0 {
+		notes = []string{"xpd has stored " + words.CountNoun(others, "row") + " of erased users, and so has their IDs again; time series count such a row twice " +
+			"if xpd had the event before the erasure: erase these users again, and remove them from the source"}
+	}
+	return orders, notes, nil
 }
 
 // freeOrdersSQL returns the order IDs in $1 whose only total is 0, among the events of the units $2 and their merged IDs. Like ownTotalsSQL,
