@@ -201,7 +201,7 @@ func (m Metric) converts(e Event) bool {
 }
 
 func (m Metric) lacksDistinctValue(e Event) bool {
-	return m.Kind == "distinct" && e.Properties[m.Property] == nil
+	return m.Kind == "distinct" && (e.Properties[m.Property] == nil || e.Properties[m.Property] == "")
 }
 
 func (m Metric) isInNumerator(e Event) bool {

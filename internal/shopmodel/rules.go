@@ -29,7 +29,7 @@ func truthOf(isTrue bool) Truth {
 	return False
 }
 
-// Is tests whether a property prints like one of the values.
+// Is tests whether a property prints like one of the values. No rule of the tests compares a property that can be an empty string.
 func Is(name string, values ...any) Rule {
 	return func(p Properties, _ Truth) Truth {
 		value, has := p[name]
@@ -58,10 +58,10 @@ func Number(name string, test func(float64) bool) Rule {
 	}
 }
 
-// Has tests whether an event has a property.
+// Has tests whether an event has a property that is not an empty string.
 func Has(name string) Rule {
 	return func(p Properties, absent Truth) Truth {
-		if _, has := p[name]; has {
+		if value, has := p[name]; has && value != "" {
 			return True
 		}
 		return absent

@@ -71,9 +71,11 @@ func (c eventFilter) eventRuleSQL(q *Query) string {
 	return c.ruleSQL(q, func(name string) string { return c.propertyOrFieldSQL(q, name) })
 }
 
-// ruleSQL returns the condition that an event matches c.rule. valueSQL prints a property, as propertyOrFieldSQL does. SQL's logic for null
-// is the logic of targeting rules for a missing attribute.
-func (c eventFilter) ruleSQL(q *Query, valueSQL func(name string) string) string {
+// ruleSQL returns the condition that an event matches c.rule. printedSQL prints a property, as propertyOrFieldSQL does. SQL's logic for null
+// is the logic of targeting rules for a missing attribute. An empty string counts as missing, as an empty cell in a file does, unless the
+// condition names the empty string.
+func (c eventFilter) ruleSQL(q *Query, printedSQL func(name string) string) string {
+	valueSQL := func(name string) string { return `nullif(` + printedSQL(name) + `, '')` }
 	var convert func(f *eventfilter.Filter) string
 	convert = func(f *eventfilter.Filter) string {
 		switch f.Operator {
@@ -91,12 +93,15 @@ func (c eventFilter) ruleSQL(q *Query, valueSQL func(name string) string) string
 			}
 			return `(` + valueSQL(f.Property) + ` IS NOT NULL)`
 		case eventfilter.IsTrue:
-			return `(CASE ` + valueSQL(f.Property) + ` WHEN 'true' THEN true WHEN 'false' THEN false END)`
+			return `(CASE ` + printedSQL(f.Property) + ` WHEN 'true' THEN true WHEN 'false' THEN false END)`
 		case eventfilter.OneOf:
+			if slices.Contains(f.Texts, "") {
+				return `(` + inSQL(q, printedSQL(f.Property), f.Texts, "text") + `)`
+			}
 			return `(` + inSQL(q, valueSQL(f.Property), f.Texts, "text") + `)`
 		case eventfilter.Below, eventfilter.AtMost, eventfilter.Above, eventfilter.AtLeast:
 		}
-		text := valueSQL(f.Property)
+		text := printedSQL(f.Property)
 		const exponent = `|[0-9]([.][0-9]{1,20})?e[-+][0-9]{2}` // The databases print very small and very large values in this form.
 		return `(CASE WHEN ` + q.isNumberSQL(text, exponent) + ` THEN left(` + text + `, 60)::float8 END ` + string(f.Operator) + ` ` + q.Arg(f.Number, "float8") + `)`
 	}
@@ -114,10 +119,10 @@ func (q *Query) isNumberSQL(text, otherForms string) string {
 }
 
 // withPropertyValueSQL adds the columns value, digits and scale to events with the column property; see decimalColumnsSQL. The digits have at
-// most 12 decimal places, so that their sums fit into 128 bits. A metric of distinct values omits the events without the property.
+// most 12 decimal places, so that their sums fit into 128 bits. A metric of distinct values omits the events whose property is missing or empty.
 func (c eventFilter) withPropertyValueSQL(q *Query, events string) string {
 	if c.distinct != 0 {
-		return `SELECT *, NULL::float8 AS value, 0 AS digits, 0 AS scale FROM (` + events + `) described WHERE property IS NOT NULL`
+		return `SELECT *, NULL::float8 AS value, 0 AS digits, 0 AS scale FROM (` + events + `) described WHERE property <> ''`
 	}
 	shortened := q.choose(`substring`, `regexp_extract`) + `(property, ` + q.Arg(`^-?[0-9]+(?:[.][0-9]{1,12})?`, "text") + `)`
 	return `

@@ -46,7 +46,8 @@ const propertyMetrics = `
 {"key": "order_days", "kind": "active_days", "event": "purchase", "filter": "!('plan' in attributes) || price < 50"},
 {"key": "large_order", "kind": "order_quantile", "event": "purchase", "quantile": 0.75},
 {"key": "median_margin", "kind": "quantile", "event": "purchase", "quantile": 0.5, "filter": "value > 4 || value == 2"},
-{"key": "rated_order", "kind": "funnel", "steps": ["purchase"], "step_filters": ["price <= 50"], "event": "rating", "filter": "!member"}`
+{"key": "rated_order", "kind": "funnel", "steps": ["purchase"], "step_filters": ["price <= 50"], "event": "rating",
+	"filter": "!member || !('version' in attributes)"}`
 
 // regularMetricsJSON has further combinations, for the shop with regular customers.
 const regularMetricsJSON = `[
@@ -67,7 +68,7 @@ const regularMetricsJSON = `[
 {"key": "average_order_price", "kind": "mean", "event": "purchase", "property": "price", "per": "purchase"},
 {"key": "viewed_prices", "kind": "distinct", "event": "view", "property": "price", "skip_unsigned": true, "cap": 4},
 {"key": "zips_per_session", "kind": "distinct", "event": "session", "property": "zip", "per": "session"},
-{"key": "zips_per_view", "kind": "distinct", "event": "view", "property": "zip", "per": "view"},
+{"key": "versions_per_view", "kind": "distinct", "event": "view", "property": "version", "per": "view"},
 {"key": "days_per_order", "kind": "active_days", "event": "purchase", "per": "purchase"},
 {"key": "plans", "kind": "distinct", "event": "purchase", "property": "plan", "baseline_days": 30},
 {"key": "view_days", "kind": "active_days", "event": "view", "filter": "member || zip in [1067, '10115']", "baseline_days": 14},
@@ -101,6 +102,7 @@ var rules = map[string]shopmodel.Rule{
 	`price > 19.9`:         priceIs(func(p float64) bool { return p > 19.9 }),
 	`price <= 50`:          priceIs(func(p float64) bool { return p <= 50 }),
 
+	`!member || !('version' in attributes)`:        shopmodel.Or(shopmodel.Not(isMember), shopmodel.Not(shopmodel.Has("version"))),
 	`member || zip in [1067, '10115']`:             shopmodel.Or(isMember, shopmodel.Is("zip", 1067, "10115")),
 	`!('plan' in attributes) || price < 50`:        shopmodel.Or(shopmodel.Not(hasPlan), priceIs(func(p float64) bool { return p < 50 })),
 	`'price' in attributes && device != 'desktop'`: shopmodel.And(shopmodel.Has("price"), shopmodel.Not(shopmodel.Is("device", "desktop"))),
