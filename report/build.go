@@ -95,7 +95,11 @@ func (r *reading) buildReport(ctx context.Context, e experiment.Experiment, isFr
 		if result, err = r.readResults(ctx, req, &out); err != nil || out.MovedOut {
 			return err
 		}
-		uncounted, err := req.events.FindUncounted(ctx, e, req.first)
+		first, err := req.events.FirstExposure(ctx) // req.first comes from a sample, which can lack a small run.
+		if err != nil {
+			return err
+		}
+		uncounted, err := req.events.FindUncounted(ctx, e, first)
 		uncounted.CopyTo(&out)
 		return err
 	})

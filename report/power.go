@@ -53,7 +53,7 @@ func (r *Reporter) planPower(ctx context.Context, q content.PowerQuery) (plan, e
 			return nil, 0, err
 		}
 		out, err := past.Analyze(q)
-		out.Watermark = rd.now.UTC()
+		out.Watermark, out.Notes = rd.now.UTC(), append(out.Notes, past.Warnings...)
 		return out, past.Units(), err
 	}
 	return plan{request: request{Power: &q}, definitions: e, run: e.Run.ID, inputs: listInputs(*e.Run, Settings{}), queries: 2, compute: compute}, nil
@@ -112,10 +112,25 @@ func (r *Reporter) measurePastRun(ctx context.Context, v eventsql.View, q conten
 	if err := out.MeasureMetric(ctx, source, metrics, *m, q); err != nil || c.final != nil {
 		return err
 	}
+	if out.Warnings, err = warnOfPastOrders(ctx, s, *m); err != nil {
+		return err
+	}
 	if err := out.MeasureDays(ctx, analysis.History{Design: analysis.NewDesign(out.Experiment, weights), Source: s}); err != nil {
 		return err
 	}
 	return out.MeasureStops(ctx, q, func(end time.Time) analysis.Source {
 		return eventsql.NewScope(v, run, Settings{DateRange: content.DateRange{To: end}}, r.o.Now()).Stratified(s.Strata())
 	})
+}
+
+// warnOfPastOrders returns the warnings on the events of a past run, if m reads purchases.
+func warnOfPastOrders(ctx context.Context, s eventsql.Scope, m experiment.Metric) ([]string, error) {
+	if !slices.Contains(analysis.EventTypesOf(m), experiment.EventPurchase) {
+		return nil, nil
+	}
+	first, err := s.FirstExposure(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return s.WarnOfMiscounted(ctx, eventsql.Span{From: first, To: s.Horizon}, "")
 }

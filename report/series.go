@@ -108,7 +108,11 @@ func (b seriesBuilder) fill(ctx context.Context, out *content.Series) (err error
 	if out.Problems, err = b.removedEventProblems(ctx, begins[0], begins[len(begins)-1].Add(-time.Microsecond)); err == nil && out.Problems == nil {
 		out.Problems, err = b.missingTypeProblems(ctx, visits)
 	}
-	out.Problems = slices.Concat(out.Problems, outOfRangeProblems(orders), b.periods.describeWidening(days))
+	if err != nil {
+		return err
+	}
+	miscounted, err := b.scope.WarnOfMiscounted(ctx, eventsql.Span{From: begins[0], To: begins[len(begins)-1]}, b.event)
+	out.Problems = slices.Concat(out.Problems, outOfRangeProblems(orders), b.periods.describeWidening(days), miscounted)
 	if err != nil || b.scope.Run != 0 || len(orders) == 0 {
 		return err
 	}
@@ -165,14 +169,16 @@ func (b seriesBuilder) points(days []time.Time, visits []eventsql.VisitsRow, ord
 	for _, v := range visits {
 		p := pointAt(v.Treatment, v.Period)
 		p.Units, p.Sessions = v.Units, v.Sessions
-		if p.Events != nil {
+		if p.Events != nil && b.event != experiment.EventPurchase {
 			*p.Events = v.Events
 		}
 	}
 	for _, o := range orders {
 		p := pointAt(o.Treatment, o.Period)
 		if o.Every {
-			p.Orders, p.Buyers = o.Orders, o.Buyers
+			if p.Orders, p.Buyers = o.Orders, o.Buyers; b.event == experiment.EventPurchase { // Corrections and refunds are not purchases.
+				p.Events = new(o.Orders)
+			}
 			continue
 		}
 		p.Money[slices.Index(names, currencyOf(o))] = content.SeriesMoney{

@@ -54,6 +54,7 @@ const (
 	RepeatedPurchases = "repeated_purchases" // the API has received equal purchases without an order ID with one timestamp
 	NetTotals         = "net_totals"         // the API has received a total that equals another total less the order's refunds
 	StrayTotals       = "stray_totals"       // an order's ID has another total under another user's ID
+	ZeroTotals        = "zero_totals"        // an order's only total is 0, although most orders have a positive total
 	LateStates        = "late_states"        // an order's first version describes the order as it was after the end of the report
 )
 
@@ -74,6 +75,8 @@ func (r Report) orderWarnings() (out []string) {
 			"void the copy. Give purchases an order ID, so that each order counts once.",
 		NetTotals: "Some orders have a total that equals their earlier total less their refunds. The refunds are still subtracted, and so may count twice. " +
 			"Send either the refund or the lower total, and void the other event.",
+		ZeroTotals: "Some orders have only a total of 0, and so count as free orders. If these events are cancellations, xpd lacks their orders: " +
+			"check the order IDs, or void the events. Send a free order with its total before discounts, and with equal discounts.",
 		LateStates: "Some orders count as they were after the end of this report, because xpd first received them in that state. Later corrections and " +
 			"cancellations can therefore be included. To exclude them, import the orders' earlier versions with --changed-at-column.",
 		StrayTotals: "Some order IDs have another total under a second user's ID, and that total does not correct the order. If the total is a correction, " +

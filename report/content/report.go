@@ -39,7 +39,7 @@ type Report struct {
 	LookalikeIDs *LookalikeIDs `json:"lookalike_ids,omitempty"`
 	// The number of orders with a refund or a cancellation that is ignored, because that event names another user than the order.
 	StrayRefunds int64 `json:"stray_refunds,omitempty"`
-	// The problems in a sample of the orders: line_items, excess_discounts, repeated_refunds, repeated_purchases, net_totals, stray_totals and late_states.
+	// The problems in a sample of the orders: line_items, excess_discounts, repeated_refunds, repeated_purchases, net_totals, zero_totals, stray_totals and late_states.
 	OrderProblems []string `json:"order_problems,omitempty"`
 	// The event types of which over a quarter of the counted events precede the exposure.
 	EarlyEvents []string `json:"early_events,omitempty"`

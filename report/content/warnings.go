@@ -166,8 +166,13 @@ func (r Report) uncountedEventWarnings() []string {
 	if r.LookalikeIDs != nil {
 		warnings = append(warnings, r.LookalikeIDs.warning())
 	}
+	return slices.Concat(warnings, r.MiscountedEventWarnings(), r.scopeWarnings())
+}
+
+// MiscountedEventWarnings describes SuspectedDuplicates, StrayRefunds and OrderProblems.
+func (r Report) MiscountedEventWarnings() (warnings []string) {
 	for _, d := range r.SuspectedDuplicates {
 		warnings = append(warnings, d.warnings()...)
 	}
-	return slices.Concat(warnings, r.scopeWarnings(), r.orderWarnings())
+	return append(warnings, r.orderWarnings()...)
 }

@@ -2,8 +2,10 @@ package eventsql
 
 import (
 	"context"
+	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/xpd-platform/xpd/experiment"
@@ -28,6 +30,9 @@ SELECT EXISTS (
 
 	// exposureSampleSQL selects the keys of up to 1,000 units that were exposed in the run $1.
 	exposureSampleSQL = `(SELECT unit_key FROM (SELECT unit_key, run_id FROM exposure ORDER BY unit_key, run_id LIMIT 100000) low WHERE run_id = $1 LIMIT 1000)`
+
+	// fullExposureSampleSQL also finds the units of a small run among many other exposures, but can read the whole table.
+	fullExposureSampleSQL = `(SELECT unit_key FROM exposure WHERE run_id = $1 ORDER BY unit_key LIMIT 1000)`
 
 	// sampledEventsSQL selects the latest events of the types $2 between the times $3 and $4, for a sample of the units of the run $1. The
 	// events have arrived by the time $5, and $6 is the clock skew.
@@ -86,8 +91,14 @@ func (s Scope) FindSuspectedDuplicates(ctx context.Context, e experiment.Experim
 	if s.asOf != nil {
 		arrivedBy = *s.asOf
 	}
+	sql := s.withSample(sampledEventsSQL)
+	if hasFew, err := HasFewExposures(ctx, s.Tx); err != nil {
+		return nil, fmt.Errorf("read the size of the table of exposures: %w", err)
+	} else if hasFew {
+		sql = strings.Replace(sql, exposureSampleSQL, fullExposureSampleSQL, 1)
+	}
 	q := s.postgresQuery(s.Run, types, since.Add(-s.tolerance), s.Horizon, arrivedBy, experiment.ClockSkew)
-	events, err := collect[sampledEvent](ctx, q, "compare imported events with other events", s.withSample(sampledEventsSQL))
+	events, err := collect[sampledEvent](ctx, q, "compare imported events with other events", sql)
 	byType := map[string]map[[16]byte][]*sampledEvent{}
 	for i := range events {
 		event := &events[i]

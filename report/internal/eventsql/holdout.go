@@ -29,12 +29,14 @@ func (s Span) includesSQL(q *Query) string {
 				AND e.occurred_at >= ` + from + ` AND e.occurred_at < ` + to + ` AND ` + effectiveTimeSQL + ` < ` + to
 }
 
-// domainUnits describes the units of a holdout report.
+// domainUnits describes the units of a holdout report, or the buyers of a time series.
 type domainUnits struct {
 	groups string // a FROM item with the result of domainGroupsSQL
 	span   Span
 
 	groupsInPostgres string // the query of domainGroupsSQL, for the statements that only PostgreSQL runs
+
+	areBuyers bool // all buyers form one group, and groups is not used
 }
 
 // OfDomain returns a scope with the units of a domain instead of the units of a run. path has the domain, followed by
@@ -44,7 +46,7 @@ func (s Scope) OfDomain(ctx context.Context, path []experiment.Domain, unitType 
 		s.until = new(span.To.Add(-time.Microsecond))
 	}
 	groups := domainGroupsSQL(path, unitType)
-	if s.domain = (&domainUnits{`(` + groups + `)`, span, groups}); s.duck == nil {
+	if s.domain = (&domainUnits{groups: `(` + groups + `)`, span: span, groupsInPostgres: groups}); s.duck == nil {
 		return s, nil
 	}
 	s.domain.groups = "domain_unit"
@@ -72,6 +74,9 @@ func domainGroupsSQL(path []experiment.Domain, unitType string) string {
 // assignedSQL selects the domain's units that had an event in the span, other than a refund or a cancellation. The exposure is the first such event. A merged
 // identity is bucketed by its canonical ID. The condition on $1 exists because every Query passes a run ID.
 func (d domainUnits) assignedSQL(q *Query) string {
+	if d.areBuyers {
+		return d.span.buyersSQL(q)
+	}
 	return `
 		SELECT seen.unit_key, u.treatment, 0::bigint AS version, first AS assigned_at, first AS exposed_at
 		FROM (

@@ -90,6 +90,16 @@ func strayTotalsSQL(q *Query, s Scope, since time.Time) string {
 		AND NOT (bool_or(total.items_total = other.lowest) AND bool_or(total.items_total = other.highest))`
 }
 
+// zeroTotalsSQL selects the problem content.ZeroTotals if some orders with an ID count with a total of 0, but most orders have a positive total.
+func zeroTotalsSQL(q *Query, s Scope) string {
+	all := eventFilter{event: experiment.EventPurchase, from: -s.tolerance, statusBeforeWindow: "before"}
+	return `
+	SELECT '` + content.ZeroTotals + `' AS problem
+	FROM (` + classifiedPurchasesSQL(q, s, all, experiment.MetricConversion.Traits()) + `) judged
+	WHERE fate = 'counts' AND stands AND NOT cancelled
+	HAVING count(*) FILTER (WHERE items_total = 0 AND order_id IS NOT NULL) BETWEEN 1 AND count(*) FILTER (WHERE items_total > 0)`
+}
+
 // isLateStateSQL is true for an order's first version, which applies from the placing, if the version describes the order as of a time after the
 // cutoff. A query's version dates from its load, and may be up to a day late, as with a nightly feed.
 func isLateStateSQL(q *Query, s Scope) string {
@@ -136,6 +146,7 @@ SELECT DISTINCT problem FROM (
 	FROM counted
 	GROUP BY unit_key, order_id, CASE WHEN order_id IS NULL THEN occurred_at END, CASE WHEN order_id IS NULL THEN items_total END, `+trustSQL()+`
 	UNION ALL`+strayTotalsSQL(q, s, since)+`
+	UNION ALL`+zeroTotalsSQL(q, s)+`
 ) examined WHERE problem IS NOT NULL ORDER BY 1`)
 	for _, r := range rows {
 		problems = append(problems, r.Problem)

@@ -1,11 +1,13 @@
 package eventsql
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"time"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/report/content"
 	"github.com/xpd-platform/xpd/report/internal/analysis"
 )
 
@@ -142,4 +144,37 @@ func (s Scope) Visits(ctx context.Context, boundaries []time.Time, event string)
 func (s Scope) Orders(ctx context.Context, boundaries []time.Time) ([]OrdersRow, error) {
 	q := s.query()
 	return collect[OrdersRow](ctx, q, "aggregate orders", ordersSQL(q, s, boundaries))
+}
+
+// buyersSQL is domainUnits.assignedSQL for all units that have a purchase event in the span. They count from the span's start.
+func (s Span) buyersSQL(q *Query) string {
+	return `
+		SELECT coalesce(m.person, e.unit_key) AS unit_key, 0::smallint AS treatment, 0::bigint AS version,
+			` + q.timeSQL(s.From) + ` AS assigned_at, ` + q.timeSQL(s.From) + ` AS exposed_at
+		FROM ` + q.eventTableSQL(experiment.EventPurchase) + ` e LEFT JOIN alias m ON m.unit_key = e.unit_key
+		WHERE e.type = 'purchase' AND ` + s.includesSQL(q) + ` AND $1::integer IS NOT NULL
+		GROUP BY 1`
+}
+
+// WarnOfMiscounted returns a report's warnings on the purchases and sessions of a span. event is a further event type to check, or "".
+func (s Scope) WarnOfMiscounted(ctx context.Context, span Span, event string) (warnings []string, err error) {
+	var e experiment.Experiment
+	var r content.Report
+	for _, eventType := range []string{experiment.EventPurchase, experiment.EventSession, cmp.Or(event, experiment.EventSession)} {
+		e.Metrics = append(e.Metrics, experiment.Metric{Kind: experiment.MetricCount, Event: eventType})
+	}
+	if s.Run == 0 {
+		s.domain = &domainUnits{span: span, groupsInPostgres: `SELECT key FROM unit`, areBuyers: true}
+	}
+	if r.StrayRefunds, err = s.CountStrayRefunds(ctx, e, span.From); err != nil {
+		return nil, err
+	}
+	if r.OrderProblems, err = s.FindOrderProblems(ctx, e, span.From); err != nil {
+		return nil, err
+	}
+	if span.To.Before(s.Horizon) {
+		s.Horizon = span.To
+	}
+	r.SuspectedDuplicates, err = s.FindSuspectedDuplicates(ctx, e, span.From)
+	return r.MiscountedEventWarnings(), err
 }

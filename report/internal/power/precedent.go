@@ -34,6 +34,8 @@ type PastExperiment struct {
 
 	days  []analysis.MetricSoFar // the requested metric at the end of each day; nil unless MeasureDays has read it
 	stops []stop                 // in chronological order; see MeasureStops
+
+	Warnings []string // on the events from which the baseline was measured
 }
 
 // Units returns the number of units that were read from the run.
