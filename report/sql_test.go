@@ -163,6 +163,7 @@ func (s sqlStory) reportRepeatedStep() {
 func (s sqlStory) reportLateHistory() {
 	s.e.Metrics = []experiment.Metric{{Key: "buyers", Kind: experiment.MetricConversion, Event: "purchase"}}
 	s.f.importEvents(s.t, changedAt(newOrder("blue1", "old", s.at.AddDate(0, 0, -2), 100), s.at.Add(time.Hour)))
+	testkit.Must(s.reporter.Series(s.t.Context(), content.SeriesQuery{}))(s.t) // With a table's row, a series looks for duplicates too.
 	s.checkReportSQL("report_late_history", report.Settings{})
 	testkit.Must(s.f.pool.Exec(s.t.Context(), `DELETE FROM event WHERE order_id = 'old'`))(s.t)
 }

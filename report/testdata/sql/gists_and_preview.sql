@@ -6,8 +6,6 @@ SELECT coalesce(facts, '{}'), coalesce(refresh_after, '0'), now() - greatest(com
   EXISTS (SELECT FROM report_result WHERE run_id = $3 AND result IS NOT NULL), (claimed_until > now()) IS TRUE, inputs, changed_at, is_erased
 FROM (SELECT $1::text AS key) wanted LEFT JOIN report_result USING (key), missed_changes(inputs);
 
-SELECT (SELECT sum(heap_bytes)::bigint FROM event_partition), pg_relation_size('exposure');
-
 SELECT count(*) <= $3 FROM exposure WHERE run_id = $1 AND unit_key <= $2;
 
 SET LOCAL synchronous_commit = local; SET LOCAL lock_timeout = '1s';

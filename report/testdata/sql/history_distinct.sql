@@ -43,7 +43,7 @@ FROM (
                                 LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
                                 WHERE a.run_id = $1) s) a
                             WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
-                          WHERE e.type = $4::text AND e.occurred_at >= a.exposed + $5::interval) described WHERE property IS NOT NULL) seen) repeated) timed
+                          WHERE e.type = $4::text AND e.occurred_at >= a.exposed + $5::interval) described WHERE property <> '') seen) repeated) timed
                   GROUP BY unit_key, treatment, timing, too_large, unsigned, period, scale) grouped) judged) act
             WHERE fate IN ('counts', 'other', 'pair')
             GROUP BY unit_key, treatment, currency, period

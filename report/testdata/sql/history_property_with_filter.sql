@@ -71,7 +71,7 @@ FROM (SELECT unit_key, treatment, exposed, least(recent, 2000000000)::bigint AS 
                   WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late), same_currency AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late, currency)
                 ) timed) ranked
               WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)) told) told
-          WHERE true AND (false OR (NOT (decided0 = ANY ($19::text[]))) OR (CASE WHEN decided1 ~ $20::text THEN left(decided1, 60)::float8 END > $21::float8))) purchase) judged WHERE fate = 'counts') earlier
+          WHERE true AND (false OR (NOT (nullif(decided0, '') = ANY ($19::text[]))) OR (CASE WHEN decided1 ~ $20::text THEN left(decided1, 60)::float8 END > $21::float8))) purchase) judged WHERE fate = 'counts') earlier
     GROUP BY unit_key, treatment, exposed) totals) history
 WHERE true
 GROUP BY 1, 2;
@@ -169,7 +169,7 @@ FROM (
                               WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late), same_currency AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late, currency)
                             ) timed) ranked
                           WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)) told) told
-                      WHERE true AND (false OR (NOT (decided0 = ANY ($15::text[]))) OR (CASE WHEN decided1 ~ $16::text THEN left(decided1, 60)::float8 END > $17::float8)) AND items_total >= 0) described) numbered) purchase) a WHERE true) act
+                      WHERE true AND (false OR (NOT (nullif(decided0, '') = ANY ($15::text[]))) OR (CASE WHEN decided1 ~ $16::text THEN left(decided1, 60)::float8 END > $17::float8)) AND items_total >= 0) described) numbered) purchase) a WHERE true) act
             WHERE fate IN ('counts', 'other', 'pair')
             GROUP BY unit_key, treatment, currency, period
           ) did
@@ -245,7 +245,7 @@ FROM (
                         WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late), same_currency AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late, currency)
                       ) timed) ranked
                     WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)) told) told
-                WHERE true AND (false OR (NOT (decided0 = ANY ($37::text[]))) OR (CASE WHEN decided1 ~ $38::text THEN left(decided1, 60)::float8 END > $39::float8))) purchase) judged WHERE fate = 'counts') earlier
+                WHERE true AND (false OR (NOT (nullif(decided0, '') = ANY ($37::text[]))) OR (CASE WHEN decided1 ~ $38::text THEN left(decided1, 60)::float8 END > $39::float8))) purchase) judged WHERE fate = 'counts') earlier
           GROUP BY unit_key, treatment, exposed) totals) history ON history.unit_key = unit.unit_key
       WHERE coalesce(unit.treatment, -1) >= 0) unit) unit
 ) unit

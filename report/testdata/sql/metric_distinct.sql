@@ -46,7 +46,7 @@ FROM (
                             LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
                             WHERE a.run_id = $1) s) a
                         WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
-                      WHERE e.type = $4::text AND e.occurred_at >= a.exposed + $5::interval) described WHERE property IS NOT NULL) seen) repeated) timed
+                      WHERE e.type = $4::text AND e.occurred_at >= a.exposed + $5::interval) described WHERE property <> '') seen) repeated) timed
               GROUP BY unit_key, treatment, timing, too_large, unsigned, period, scale) grouped) judged) act
         WHERE period IS NOT NULL
         GROUP BY unit_key, treatment, period, currency) unit FULL JOIN (SELECT unit_key, treatment, exposed, least(recent, 2000000000)::bigint AS z0, least(events, 1)::bigint AS z1, least(events, 2000000000)::bigint AS z2, floor(sqrt(least(events, 2000000000) * 10000))::bigint AS z3, least(greatest(amount, -2000000000), 2000000000)::bigint AS z4, floor(sqrt(greatest(least(greatest(amount, -2000000000), 2000000000), 0) * 100))::bigint AS z5 FROM (
@@ -75,8 +75,8 @@ FROM (
 GROUP BY period, treatment, currency, is_capped;
 
 -- $2 = level, $3 = level, $4 = rounds, $5 = -336h0m0s, $6 = -1m0s
-SELECT count(*) AS events, count(*) FILTER (WHERE ((CASE WHEN e.properties ->> $2::text IS NOT NULL THEN (CASE jsonb_typeof(e.properties -> $3::text) WHEN 'number' THEN trim_scale((e.properties -> $3::text)::numeric)::text
-          ELSE e.properties ->> $3::text END) COLLATE "C" END) IS NOT NULL)) AS matching FROM (
+SELECT count(*) AS events, count(*) FILTER (WHERE (nullif((CASE WHEN e.properties ->> $2::text IS NOT NULL THEN (CASE jsonb_typeof(e.properties -> $3::text) WHEN 'number' THEN trim_scale((e.properties -> $3::text)::numeric)::text
+            ELSE e.properties ->> $3::text END) COLLATE "C" END), '') IS NOT NULL)) AS matching FROM (
   SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.properties, e.value, e.items_total, e.discounts, e.currency
   FROM event e JOIN (
     SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
@@ -167,7 +167,7 @@ FROM (
                           LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
                           WHERE a.run_id = $1) s) a
                       WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
-                    WHERE e.type = $4::text AND e.occurred_at >= a.exposed + $5::interval) described WHERE property IS NOT NULL) seen) repeated) timed
+                    WHERE e.type = $4::text AND e.occurred_at >= a.exposed + $5::interval) described WHERE property <> '') seen) repeated) timed
             GROUP BY unit_key, treatment, timing, too_large, unsigned, period, scale) grouped) judged) act
       WHERE period IS NOT NULL
       GROUP BY unit_key, treatment, period, currency) unit) unit

@@ -71,7 +71,7 @@ FROM (SELECT unit_key, treatment, exposed, least(recent, 2000000000)::bigint AS 
                   WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late), same_currency AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late, currency)
                 ) timed) ranked
               WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)) told) told
-          WHERE true AND (false OR (NOT (decided0 = ANY ($18::text[]))) OR (CASE WHEN decided1 ~ $19::text THEN left(decided1, 60)::float8 END > $20::float8))) purchase) judged WHERE fate = 'counts') earlier
+          WHERE true AND (false OR (NOT (nullif(decided0, '') = ANY ($18::text[]))) OR (CASE WHEN decided1 ~ $19::text THEN left(decided1, 60)::float8 END > $20::float8))) purchase) judged WHERE fate = 'counts') earlier
     GROUP BY unit_key, treatment, exposed) totals) history
 WHERE true
 GROUP BY 1, 2;
@@ -172,7 +172,7 @@ FROM (
                           WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late), same_currency AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late, currency)
                         ) timed) ranked
                       WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)) told) told
-                  WHERE true AND (false OR (NOT (decided0 = ANY ($14::text[]))) OR (CASE WHEN decided1 ~ $15::text THEN left(decided1, 60)::float8 END > $16::float8)) AND items_total >= 0) described) numbered) purchase) a WHERE true) act
+                  WHERE true AND (false OR (NOT (nullif(decided0, '') = ANY ($14::text[]))) OR (CASE WHEN decided1 ~ $15::text THEN left(decided1, 60)::float8 END > $16::float8)) AND items_total >= 0) described) numbered) purchase) a WHERE true) act
         WHERE period IS NOT NULL
         GROUP BY unit_key, treatment, period, currency) unit FULL JOIN (SELECT unit_key, treatment, exposed, least(recent, 2000000000)::bigint AS z0, least(events, 1)::bigint AS z1, least(events, 2000000000)::bigint AS z2, floor(sqrt(least(events, 2000000000) * 10000))::bigint AS z3, least(greatest(amount, -2000000000), 2000000000)::bigint AS z4, floor(sqrt(greatest(least(greatest(amount, -2000000000), 2000000000), 0) * 100))::bigint AS z5 FROM (
           SELECT unit_key, treatment, exposed, count(*) FILTER (WHERE is_counted) AS events, least(greatest(sum(amount), -9e15), 9e15)::bigint AS amount,
@@ -245,7 +245,7 @@ FROM (
                         WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late), same_currency AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late, currency)
                       ) timed) ranked
                     WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)) told) told
-                WHERE true AND (false OR (NOT (decided0 = ANY ($36::text[]))) OR (CASE WHEN decided1 ~ $37::text THEN left(decided1, 60)::float8 END > $38::float8))) purchase) judged WHERE fate = 'counts') earlier
+                WHERE true AND (false OR (NOT (nullif(decided0, '') = ANY ($36::text[]))) OR (CASE WHEN decided1 ~ $37::text THEN left(decided1, 60)::float8 END > $38::float8))) purchase) judged WHERE fate = 'counts') earlier
           GROUP BY unit_key, treatment, exposed) totals) history ON history.unit_key = unit.unit_key
       WHERE coalesce(unit.treatment, -1) >= 0) unit) unit
 ) unit
@@ -348,7 +348,7 @@ FROM (
                         WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late), same_currency AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late, currency)
                       ) timed) ranked
                     WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)) told) told
-                WHERE true AND (false OR (NOT (decided0 = ANY ($17::text[]))) OR (CASE WHEN decided1 ~ $18::text THEN left(decided1, 60)::float8 END > $19::float8)) AND items_total >= 0) described) numbered) purchase) a WHERE true) act
+                WHERE true AND (false OR (NOT (nullif(decided0, '') = ANY ($17::text[]))) OR (CASE WHEN decided1 ~ $18::text THEN left(decided1, 60)::float8 END > $19::float8)) AND items_total >= 0) described) numbered) purchase) a WHERE true) act
       WHERE period IS NOT NULL
       GROUP BY unit_key, treatment, period, currency) unit) unit
 ) unit

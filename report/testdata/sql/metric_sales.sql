@@ -352,7 +352,7 @@ SELECT count(*) AS orders FROM (
       OR bool_or(total.items_total > 0 AND refund.person <> total.unit_key AND NOT is_refund AND refund.placed_at IS NULL) AND NOT bool_or(total.items_total = 0))
 ) refunded;
 
--- $2 = -1m0s, $3 = 999.999ms, $4 = 999.999ms, $6 = 5m0s
+-- $2 = -1m0s, $3 = 999.999ms, $4 = 999.999ms, $6 = 5m0s, $7 = 5m0s, $8 = 999.999ms, $9 = 5m0s, $10 = -1m0s
 WITH counted AS MATERIALIZED (
   SELECT * FROM (
     SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.id, e.id_origin, coalesce(e.created_at, e.received_at) AS sequence_at, e.created_at IS NULL AS is_unstamped, e.valid_from,
@@ -395,6 +395,62 @@ SELECT DISTINCT problem FROM (
   GROUP BY total.order_id, total.unit_key
     HAVING count(DISTINCT other.person) = 1 AND min(other.first_at) >= min(total.occurred_at) - $6::interval
     AND NOT (bool_or(total.items_total = other.lowest) AND bool_or(total.items_total = other.highest))
+  UNION ALL
+  SELECT 'zero_totals' AS problem
+  FROM (
+    SELECT *, CASE WHEN is_late OR false THEN 'after' WHEN out_of_range THEN 'out of range'
+      WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < exposed + $10::interval THEN 'before'
+      WHEN overruled OR NOT (stands OR comes_off) THEN 'corrected' ELSE 'counts' END AS fate,
+      stands AND is_void AS cancelled
+    FROM (
+      SELECT *, items_total < 0 AND NOT overruled AND bool_or(stands AND items_total = 0) OVER whole IS NOT TRUE AS comes_off,
+        bool_or(stands AND (items_total = 0 AND (purchases > 1 OR (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OR refunds < 0 AND (refunds + items_total <= 0
+              OR items_total > coalesce(discounts, 0) AND refunds + items_total <= refunded_discounts + coalesce(discounts, 0)))) OVER whole IS TRUE AS is_void
+      FROM (
+        SELECT *, CASE WHEN first_at <= earliest + $7::interval THEN first_at
+          ELSE coalesce(earliest, CASE WHEN order_id IS NULL THEN occurred_at END) END AS placed_at,
+          items_total >= 0 AND 1 = row_number() OVER (
+            PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late
+          ORDER BY overruled, items_total >= 0 DESC, items_total = 0 AND (occurred_at = latest OR sequence_at = last_sent) DESC,
+            occurred_at >= latest - $7::interval DESC, sequence_at DESC, occurred_at DESC, id) AS stands
+        FROM (
+          SELECT *, count(*) FILTER (WHERE came_first OR NOT overruled) OVER whole AS purchases,
+            sum(items_total) FILTER (WHERE items_total < 0 AND NOT overruled) OVER same_currency AS refunds,
+            sum(coalesce(discounts, 0)) FILTER (WHERE items_total < 0 AND NOT overruled) OVER same_currency AS refunded_discounts,
+            min(occurred_at) FILTER (WHERE items_total >= 0 AND came_first) OVER whole AS first_at,
+            min(occurred_at) FILTER (WHERE items_total >= 0 AND (came_first OR NOT overruled)) OVER whole AS earliest,
+            max(occurred_at) FILTER (WHERE items_total >= 0 AND NOT overruled) OVER whole AS latest,
+            max(sequence_at) FILTER (WHERE items_total >= 0 AND NOT overruled) OVER whole AS last_sent
+          FROM (
+            SELECT *, distrusted OR superseded AS overruled
+            FROM (
+              SELECT *, (sender > min(coalesce(sender, 1)) FILTER (WHERE items_total >= 0) OVER whole) IS TRUE AS distrusted,
+                (items_total >= 0 AND sequence_at < max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole
+                  OR items_total > 0 AND occurred_at + $8::interval < max(greatest(valid_from, sequence_at)) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole AND is_unstamped AND valid_from IS NULL AND (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0' OR id_origin IS NOT NULL)
+                  OR items_total > 0 AND valid_from IS NULL AND (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0' OR id_origin IS NOT NULL) AND sequence_at <= max(CASE WHEN is_unstamped THEN valid_from ELSE sequence_at END) FILTER (WHERE items_total > 0 AND (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole + $9::interval) IS TRUE AS superseded,
+                sequence_at = min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole AS sent_first,
+                sequence_at = coalesce(max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole,
+                  min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole) AS came_first
+              FROM (SELECT *, late AS is_late FROM (SELECT *, false AS out_of_range FROM (
+                    SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.id, e.id_origin, coalesce(e.created_at, e.received_at) AS sequence_at, e.created_at IS NULL AS is_unstamped, e.valid_from,
+                      e.items_total, e.discounts, e.currency, e.order_id, e.sender, e.value, e.value::text::numeric AS digits, 0 AS scale
+                    FROM event e JOIN (
+                      SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
+                        greatest(a.exposed_at, a.assigned_at) AS exposed
+                      FROM (SELECT *, unit_key AS id FROM (
+                          SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
+                          FROM assignment a
+                          LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
+                          WHERE a.run_id = $1) s) a
+                      WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
+                    WHERE e.type = 'purchase') e) dated) sent
+              WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)
+            ) marked) seen
+          WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late), same_currency AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late, currency)
+        ) timed) ranked
+      WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)) purchase) judged
+  WHERE fate = 'counts' AND stands AND NOT cancelled
+    HAVING count(*) FILTER (WHERE items_total = 0 AND order_id IS NOT NULL) BETWEEN 1 AND count(*) FILTER (WHERE items_total > 0)
 ) examined WHERE problem IS NOT NULL ORDER BY 1;
 
 -- $2 = -24h0m0s, $3 = -1m0s

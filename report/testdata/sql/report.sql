@@ -63,6 +63,12 @@ FROM (SELECT *, NOT excluded AND ($3::boolean OR NOT conflicting) AS counts FROM
 GROUP BY 1, 2, 3
 ORDER BY 1, 2, 3;
 
+SELECT min(greatest(a.exposed_at, a.assigned_at)) AS earliest FROM (
+  SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
+  FROM assignment a
+  LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
+  WHERE a.run_id = $1) a WHERE a.exposed_at IS NOT NULL AND greatest(a.exposed_at, a.assigned_at) > '-infinity' AND greatest(a.exposed_at, a.assigned_at) < 'infinity';
+
 SELECT EXISTS (
   SELECT FROM event TABLESAMPLE SYSTEM (least(100, 100.0 * 500 * 8192 / greatest(1, (SELECT sum(heap_bytes)::bigint FROM event_partition)))) REPEATABLE (1)
   WHERE type = ANY ($1) AND (is_from_sql OR (created_at IS NULL AND NOT (substr(id::text, 15, 1) <> '5' OR substr(id::text, 20, 1) = '0' OR id_origin IS NOT NULL) AND NOT (substr(id::text, 15, 1) = '5' AND substr(id::text, 20, 1) = '1' AND id_origin IS NULL)) OR (substr(id::text, 15, 1) = '5' AND substr(id::text, 20, 1) = '1' AND id_origin IS NULL))) AS found;
