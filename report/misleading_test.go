@@ -292,6 +292,17 @@ func TestFilter_takesAnEmptyStringForAMissingProperty(t *testing.T) {
 	})
 }
 
+func TestReport_showsNoIntervalWithoutVariation(t *testing.T) {
+	t.Parallel()
+	s := newStory(t, func(*experiment.Definition) {})
+	s.recordPurchases(s.now(), slices.Concat(s.exposeNewUnits("a", 20), s.exposeNewUnits("b", 20))...)
+	s.advanceClock(time.Hour)
+	r := s.readCurrentReport()
+	if difference, lift, _ := r.Metrics[0].Results[1].Comparison.Shown(r.Method); difference.Interval.Defined || lift.Interval.Defined {
+		t.Errorf("the report shows the intervals %+v and %+v", difference.Interval, lift.Interval)
+	}
+}
+
 func TestFunnel_warnsIfAnEarlierAttemptHidesCompletions(t *testing.T) {
 	t.Parallel()
 	runOnBothEngines(t, withFunnel, func(s *story) {

@@ -13,7 +13,7 @@ func (c Comparison) Shown(method Method) (difference, lift figure.Effect, p figu
 	switch w := c.Watched; {
 	case c.Withheld == NotYet:
 		return figure.Effect{}, figure.Effect{}, figure.Number{}
-	case c.Withheld != "":
+	case c.Withheld != "", c.Untestable != "":
 		difference.Interval, lift.Interval, p = figure.Interval{}, figure.Interval{}, figure.Number{}
 	case c.Intervals != nil:
 		difference.Interval, lift.Interval, p = c.Intervals.Difference, c.Intervals.Lift, c.Decisive
