@@ -264,7 +264,7 @@ func (a *archiver) saveFinalResults(ctx context.Context, saved []savedMonth) err
 		prepared, err := a.service.Prepare(step, names)
 		cancel()
 		if err != nil {
-			return err
+			return fmt.Errorf("cannot save the final results of the stopped experiments: %w", err)
 		}
 		for _, key := range prepared.Kept {
 			fmt.Fprintf(a.stderr, "saved the final result of experiment %s\n", key)
