@@ -204,6 +204,21 @@ func TestRemoval_waitsForARunWithACorrectedOrder(t *testing.T) {
 	s.expectReport("10/100 60/100")
 }
 
+func TestReport_warnsOfACorrectionThatFollowsTheRemovalOfItsOrder(t *testing.T) {
+	t.Parallel()
+	s := newStory(t, skipAdjustment)
+	s.importEvents(t, newOrder("ann", "old", dayOf2025(time.February, 10), 100))
+	s.archiveBefore("2025-03")
+	s.importExposures(t, "a", s.now(), "ann")
+	s.importEvents(t, newOrder("ann", "new", s.now(), 50), newOrder("stranger", "old", s.now(), 90))
+	if s.advanceClock(time.Hour); s.readCurrentReport().Missing != nil {
+		t.Error("a new order gets a warning")
+	}
+	s.importEvents(t, newOrder("ann", "old", s.now(), 95))
+	s.advanceClock(time.Hour)
+	expectText(t, s.readCurrentReport(), "of 1 earlier order may count as new orders")
+}
+
 func TestReimport_countsOnlyWithTheSameValues(t *testing.T) {
 	t.Parallel()
 	for _, dropsOrderID := range []bool{false, true} {

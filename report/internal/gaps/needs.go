@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/ordertable"
 	"github.com/xpd-platform/xpd/report/content"
 	"github.com/xpd-platform/xpd/report/internal/analysis"
 	"github.com/xpd-platform/xpd/report/internal/eventsql"
@@ -82,12 +83,24 @@ func (l List) FindMissing(ctx context.Context, s eventsql.Scope, e experiment.Ex
 // MergedKeysSQL is an array with the unit key of the event e, and the keys of all IDs that were merged with that unit.
 const MergedKeysSQL = `(ARRAY(SELECT other.unit_key FROM alias own JOIN alias other USING (person) WHERE own.unit_key = e.unit_key) || e.unit_key)`
 
+// splitOrdersSQL reads the totals that were stored at the removal from split_order. No index finds the totals that have arrived since, so
+// the statement looks for them in a sample of about a million events.
 const splitOrdersSQL = `
-SELECT count(DISTINCT (e.unit_key, e.order_id)), array_agg(DISTINCT s.month)
-FROM split_order s
-CROSS JOIN LATERAL (SELECT unit_key, order_id FROM event WHERE id = s.event_id AND type = 'purchase' OFFSET 0) e
-WHERE s.month = ANY ($2::text[]) AND s.occurred_at BETWEEN $3 AND $4
-	AND ($1 = 0 OR EXISTS (SELECT FROM exposure WHERE run_id = $1 AND unit_key = ANY ` + MergedKeysSQL + ` OFFSET 0))`
+SELECT count(DISTINCT (e.unit_key, e.order_id)), array_agg(DISTINCT e.month)
+FROM (
+	SELECT e.unit_key, e.order_id, s.month FROM split_order s
+	CROSS JOIN LATERAL (SELECT unit_key, order_id FROM event WHERE id = s.event_id AND type = 'purchase' OFFSET 0) e
+	WHERE s.occurred_at BETWEEN $3 AND $4
+	UNION ALL
+	SELECT e.unit_key, e.order_id, o.month
+	FROM event e TABLESAMPLE SYSTEM (least(100, 100.0 * 20000 * 8192 / greatest(1, (SELECT sum(heap_bytes) FROM event_partition)))) REPEATABLE (1)
+	CROSS JOIN LATERAL (SELECT type FROM unit WHERE key = e.unit_key OFFSET 0) u
+	CROSS JOIN LATERAL (SELECT month FROM removed_order WHERE hash = ` + ordertable.AnonymousIDSQL + `::uuid OFFSET 0) o
+	WHERE EXISTS (SELECT FROM removed_order) AND e.type = 'purchase' AND e.order_id IS NOT NULL AND e.items_total >= 0 AND e.valid_from IS NULL
+		AND e.occurred_at BETWEEN $3 AND $4 AND o.month < to_char(e.occurred_at AT TIME ZONE 'UTC', 'YYYY-MM')
+	OFFSET 0
+) e
+WHERE e.month = ANY ($2::text[]) AND ($1 = 0 OR EXISTS (SELECT FROM exposure WHERE run_id = $1 AND unit_key = ANY ` + MergedKeysSQL + ` OFFSET 0))`
 
 // FindSplitOrders counts the orders of the scope's units that have a total in the time range, and whose earlier total is missing.
 // It returns nil if there is no such order.

@@ -448,11 +448,21 @@ FROM unnest($1::text[], $2::bigint[], $3::bigint[]) moved (month, events, checks
 WHERE m.month = moved.month AND m.opened > now() - $4::text::interval
 RETURNING m.prepared_for IS NOT DISTINCT FROM ((SELECT coalesce(sum(version), 0) FROM experiment) + (SELECT coalesce(sum(revision), 0) FROM run_need))::bigint;
 
-SELECT count(DISTINCT (e.unit_key, e.order_id)), array_agg(DISTINCT s.month)
-FROM split_order s
-CROSS JOIN LATERAL (SELECT unit_key, order_id FROM event WHERE id = s.event_id AND type = 'purchase' OFFSET 0) e
-WHERE s.month = ANY ($2::text[]) AND s.occurred_at BETWEEN $3 AND $4
-  AND ($1 = 0 OR EXISTS (SELECT FROM exposure WHERE run_id = $1 AND unit_key = ANY (ARRAY(SELECT other.unit_key FROM alias own JOIN alias other USING (person) WHERE own.unit_key = e.unit_key) || e.unit_key) OFFSET 0));
+SELECT count(DISTINCT (e.unit_key, e.order_id)), array_agg(DISTINCT e.month)
+FROM (
+  SELECT e.unit_key, e.order_id, s.month FROM split_order s
+  CROSS JOIN LATERAL (SELECT unit_key, order_id FROM event WHERE id = s.event_id AND type = 'purchase' OFFSET 0) e
+  WHERE s.occurred_at BETWEEN $3 AND $4
+  UNION ALL
+  SELECT e.unit_key, e.order_id, o.month
+  FROM event e TABLESAMPLE SYSTEM (least(100, 100.0 * 20000 * 8192 / greatest(1, (SELECT sum(heap_bytes) FROM event_partition)))) REPEATABLE (1)
+  CROSS JOIN LATERAL (SELECT type FROM unit WHERE key = e.unit_key OFFSET 0) u
+  CROSS JOIN LATERAL (SELECT month FROM removed_order WHERE hash = md5(convert_to(u.type || ' ' || e.order_id, 'UTF8'))::uuid OFFSET 0) o
+  WHERE EXISTS (SELECT FROM removed_order) AND e.type = 'purchase' AND e.order_id IS NOT NULL AND e.items_total >= 0 AND e.valid_from IS NULL
+    AND e.occurred_at BETWEEN $3 AND $4 AND o.month < to_char(e.occurred_at AT TIME ZONE 'UTC', 'YYYY-MM')
+    OFFSET 0
+) e
+WHERE e.month = ANY ($2::text[]) AND ($1 = 0 OR EXISTS (SELECT FROM exposure WHERE run_id = $1 AND unit_key = ANY (ARRAY(SELECT other.unit_key FROM alias own JOIN alias other USING (person) WHERE own.unit_key = e.unit_key) || e.unit_key) OFFSET 0));
 
 -- $2 = 5m0s, $4 = -1m0s
 WITH refund AS MATERIALIZED (
