@@ -95,13 +95,7 @@ func (r *reading) buildReport(ctx context.Context, e experiment.Experiment, isFr
 		if result, err = r.readResults(ctx, req, &out); err != nil || out.MovedOut {
 			return err
 		}
-		first, err := req.events.FirstExposure(ctx) // req.first comes from a sample, which can lack a small run.
-		if err != nil {
-			return err
-		}
-		uncounted, err := req.events.FindUncounted(ctx, e, first)
-		uncounted.CopyTo(&out)
-		return err
+		return req.addUncounted(ctx, &out)
 	})
 	if err != nil {
 		return out, err
@@ -181,6 +175,17 @@ func (r *reading) prepareRequest(ctx context.Context, v eventsql.View, e experim
 	weights, err := v.Weights(ctx, e.ID)
 	events := eventsql.NewScope(v, *e.Run, settings, r.now).Stratified(analysis.StrataOf(e, weights)).Keeping(e)
 	return reportRequest{e: e, weights: weights, settings: settings, events: events, first: first}, pace, err
+}
+
+// addUncounted checks the events since the exact first exposure. req.first comes from a sample, which can lack a small run.
+func (req reportRequest) addUncounted(ctx context.Context, out *Report) error {
+	first, err := req.events.FirstExposure(ctx)
+	if err != nil {
+		return err
+	}
+	uncounted, err := req.events.FindUncounted(ctx, req.e, first)
+	uncounted.CopyTo(out)
+	return err
 }
 
 // readResults fills a report from the run's final result if that can serve it, and otherwise from raw events.

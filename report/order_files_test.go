@@ -170,8 +170,8 @@ func TestOrders_keepTheirTimeOfDayAgainstVersionsWithOnlyDates(t *testing.T) {
 			sent = append(sent, newOrder(buyer, buyer, placed, 50))
 		}
 		s.importEvents(s.t, sent...)
-		version := func(buyer int, total int64, days time.Duration) experiment.Event {
-			return changedAt(newOrder(buyers[buyer], buyers[buyer], date, total), date.Add(days*day))
+		version := func(buyer int, total int64, days int) experiment.Event {
+			return changedAt(newOrder(buyers[buyer], buyers[buyer], date, total), date.AddDate(0, 0, days))
 		}
 		for range 2 {
 			s.advanceClock(3 * day)

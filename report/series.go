@@ -104,7 +104,11 @@ func (b seriesBuilder) fill(ctx context.Context, out *content.Series) (err error
 		return err
 	}
 	out.From, out.To = days[0].Format(time.DateOnly), days[len(days)-1].Format(time.DateOnly)
-	out.Points = b.points(days[:len(days)-1], visits, orders)
+	if out.Points = b.points(days[:len(days)-1], visits, orders); b.event == experiment.EventPurchase {
+		for _, p := range out.Points { // Corrections and refunds are not purchases.
+			*p.Events = p.Orders
+		}
+	}
 	if out.Problems, err = b.removedEventProblems(ctx, begins[0], begins[len(begins)-1].Add(-time.Microsecond)); err == nil && out.Problems == nil {
 		out.Problems, err = b.missingTypeProblems(ctx, visits)
 	}
@@ -169,16 +173,14 @@ func (b seriesBuilder) points(days []time.Time, visits []eventsql.VisitsRow, ord
 	for _, v := range visits {
 		p := pointAt(v.Treatment, v.Period)
 		p.Units, p.Sessions = v.Units, v.Sessions
-		if p.Events != nil && b.event != experiment.EventPurchase {
+		if p.Events != nil {
 			*p.Events = v.Events
 		}
 	}
 	for _, o := range orders {
 		p := pointAt(o.Treatment, o.Period)
 		if o.Every {
-			if p.Orders, p.Buyers = o.Orders, o.Buyers; b.event == experiment.EventPurchase { // Corrections and refunds are not purchases.
-				p.Events = new(o.Orders)
-			}
+			p.Orders, p.Buyers = o.Orders, o.Buyers
 			continue
 		}
 		p.Money[slices.Index(names, currencyOf(o))] = content.SeriesMoney{
