@@ -79,6 +79,9 @@ func newSQLStory(t *testing.T) sqlStory {
 	return s
 }
 
+// earlySeries has a fixed range, because the default range ends today.
+var earlySeries = content.SeriesQuery{From: "2026-01-01", To: "2026-01-30"}
+
 func (s sqlStory) checkReportSQL(file string, by report.Settings) {
 	s.t.Helper()
 	testkit.Must(s.reporter.ReportWith(s.t.Context(), "button", by))(s.t)
@@ -134,7 +137,7 @@ func (s sqlStory) queryEvents() {
 	s.checkReportSQL("report_orders_at_cutoff", report.Settings{AsOf: new(s.at.AddDate(100, 0, 0)), DateRange: content.DateRange{To: s.at.AddDate(99, 0, 0)}})
 	s.e.Metrics = metricVariants()[:1]
 	s.checkReportSQL("report_date_range", report.Settings{DateRange: content.DateRange{From: s.at, To: s.at.AddDate(100, 0, 0)}})
-	testkit.Must(s.reporter.Series(ctx, content.SeriesQuery{}))(s.t)
+	testkit.Must(s.reporter.Series(ctx, earlySeries))(s.t)
 	testkit.Must(s.reporter.Series(ctx, content.SeriesQuery{Experiment: "button"}))(s.t)
 	s.log.checkGolden(s.t, "series")
 	testkit.Must(s.reporter.Power(ctx, content.PowerQuery{Experiment: "button", Lift: 0.1, Rate: new(0.1)}))(s.t)
@@ -163,7 +166,7 @@ func (s sqlStory) reportRepeatedStep() {
 func (s sqlStory) reportLateHistory() {
 	s.e.Metrics = []experiment.Metric{{Key: "buyers", Kind: experiment.MetricConversion, Event: "purchase"}}
 	s.f.importEvents(s.t, changedAt(newOrder("blue1", "old", s.at.AddDate(0, 0, -2), 100), s.at.Add(time.Hour)))
-	testkit.Must(s.reporter.Series(s.t.Context(), content.SeriesQuery{}))(s.t) // With a table's row, a series looks for duplicates too.
+	testkit.Must(s.reporter.Series(s.t.Context(), earlySeries))(s.t) // With a table's row, a series looks for duplicates too.
 	s.checkReportSQL("report_late_history", report.Settings{})
 	testkit.Must(s.f.pool.Exec(s.t.Context(), `DELETE FROM event WHERE order_id = 'old'`))(s.t)
 }
@@ -231,7 +234,7 @@ func (s sqlStory) reportArchivedExperiment() {
 func (s sqlStory) reportAliasesAndHoldout() {
 	ctx := s.t.Context()
 	testkit.NoError(s.t, s.f.Alias(ctx, unit("late"), unit("blue0")))
-	testkit.Must(s.reporter.Series(ctx, content.SeriesQuery{}))(s.t)
+	testkit.Must(s.reporter.Series(ctx, earlySeries))(s.t)
 	s.checkReportSQL("with_aliases", report.Settings{})
 	testkit.NoError(s.t, pgtx.Read(ctx, s.db, func(ctx context.Context, tx pgx.Tx) error { // Only a report from ClickHouse needs these IDs.
 		_, err := eventsql.NewScope(eventsql.View{Tx: tx, Aliased: true}, *s.e.Run, report.Settings{}, s.at).ListReportedIDs(ctx)

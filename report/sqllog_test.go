@@ -87,6 +87,11 @@ func (l *sqlLog) checkGolden(t *testing.T, name string) {
 	}
 	file, got := "testdata/sql/"+name+".sql", strings.Join(statements, "\n")
 	l.files = append(l.files, file)
+	for days := -1; days <= 1; days++ {
+		if date := time.Now().UTC().AddDate(0, 0, days).Format(time.DateOnly); strings.Contains(got, date) {
+			t.Errorf("%s would differ on another day, because a statement has the date %s; give the request a fixed range", file, date)
+		}
+	}
 	if *update {
 		if err := os.WriteFile(file, []byte(got), 0o644); err != nil {
 			t.Fatal(err)

@@ -100,10 +100,10 @@ SELECT count(*) AS orders FROM (
           greatest(a.exposed_at, a.assigned_at) AS exposed
         FROM (SELECT *, unit_key AS id FROM (
             SELECT coalesce(m.person, e.unit_key) AS unit_key, 0::smallint AS treatment, 0::bigint AS version,
-              '2026-12-11T00:00:00Z'::timestamptz AS assigned_at, '2026-12-11T00:00:00Z'::timestamptz AS exposed_at
+              '2026-01-01T00:00:00Z'::timestamptz AS assigned_at, '2026-01-01T00:00:00Z'::timestamptz AS exposed_at
             FROM event e LEFT JOIN alias m ON m.unit_key = e.unit_key
-            WHERE e.type = 'purchase' AND (e.type NOT LIKE '(%' OR e.type = '(moved purchase)' AND e.valid_until >= '2027-01-10T00:00:00Z'::timestamptz)
-              AND e.occurred_at >= '2026-12-11T00:00:00Z'::timestamptz AND e.occurred_at < '2027-01-10T00:00:00Z'::timestamptz AND coalesce(e.valid_from, e.occurred_at) < '2027-01-10T00:00:00Z'::timestamptz AND $1::integer IS NOT NULL
+            WHERE e.type = 'purchase' AND (e.type NOT LIKE '(%' OR e.type = '(moved purchase)' AND e.valid_until >= '2026-01-30T00:00:00Z'::timestamptz)
+              AND e.occurred_at >= '2026-01-01T00:00:00Z'::timestamptz AND e.occurred_at < '2026-01-30T00:00:00Z'::timestamptz AND coalesce(e.valid_from, e.occurred_at) < '2026-01-30T00:00:00Z'::timestamptz AND $1::integer IS NOT NULL
             GROUP BY 1) s) a
         WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
       WHERE e.type = 'purchase') seen
@@ -118,10 +118,10 @@ SELECT count(*) AS orders FROM (
 
 SELECT count(*) AS units FROM (
   SELECT coalesce(m.person, e.unit_key) AS unit_key, 0::smallint AS treatment, 0::bigint AS version,
-    '2026-12-11T00:00:00Z'::timestamptz AS assigned_at, '2026-12-11T00:00:00Z'::timestamptz AS exposed_at
+    '2026-01-01T00:00:00Z'::timestamptz AS assigned_at, '2026-01-01T00:00:00Z'::timestamptz AS exposed_at
   FROM event e LEFT JOIN alias m ON m.unit_key = e.unit_key
-  WHERE e.type = 'purchase' AND (e.type NOT LIKE '(%' OR e.type = '(moved purchase)' AND e.valid_until >= '2027-01-10T00:00:00Z'::timestamptz)
-    AND e.occurred_at >= '2026-12-11T00:00:00Z'::timestamptz AND e.occurred_at < '2027-01-10T00:00:00Z'::timestamptz AND coalesce(e.valid_from, e.occurred_at) < '2027-01-10T00:00:00Z'::timestamptz AND $1::integer IS NOT NULL
+  WHERE e.type = 'purchase' AND (e.type NOT LIKE '(%' OR e.type = '(moved purchase)' AND e.valid_until >= '2026-01-30T00:00:00Z'::timestamptz)
+    AND e.occurred_at >= '2026-01-01T00:00:00Z'::timestamptz AND e.occurred_at < '2026-01-30T00:00:00Z'::timestamptz AND coalesce(e.valid_from, e.occurred_at) < '2026-01-30T00:00:00Z'::timestamptz AND $1::integer IS NOT NULL
   GROUP BY 1) a;
 
 -- $2 = -1m0s, $3 = 999.999ms, $4 = 999.999ms, $6 = 5m0s, $7 = 5m0s, $8 = 999.999ms, $9 = 5m0s, $10 = -1m0s
@@ -134,10 +134,10 @@ WITH counted AS MATERIALIZED (
         greatest(a.exposed_at, a.assigned_at) AS exposed
       FROM (SELECT *, unit_key AS id FROM (
           SELECT coalesce(m.person, e.unit_key) AS unit_key, 0::smallint AS treatment, 0::bigint AS version,
-            '2026-12-11T00:00:00Z'::timestamptz AS assigned_at, '2026-12-11T00:00:00Z'::timestamptz AS exposed_at
+            '2026-01-01T00:00:00Z'::timestamptz AS assigned_at, '2026-01-01T00:00:00Z'::timestamptz AS exposed_at
           FROM event e LEFT JOIN alias m ON m.unit_key = e.unit_key
-          WHERE e.type = 'purchase' AND (e.type NOT LIKE '(%' OR e.type = '(moved purchase)' AND e.valid_until >= '2027-01-10T00:00:00Z'::timestamptz)
-            AND e.occurred_at >= '2026-12-11T00:00:00Z'::timestamptz AND e.occurred_at < '2027-01-10T00:00:00Z'::timestamptz AND coalesce(e.valid_from, e.occurred_at) < '2027-01-10T00:00:00Z'::timestamptz AND $1::integer IS NOT NULL
+          WHERE e.type = 'purchase' AND (e.type NOT LIKE '(%' OR e.type = '(moved purchase)' AND e.valid_until >= '2026-01-30T00:00:00Z'::timestamptz)
+            AND e.occurred_at >= '2026-01-01T00:00:00Z'::timestamptz AND e.occurred_at < '2026-01-30T00:00:00Z'::timestamptz AND coalesce(e.valid_from, e.occurred_at) < '2026-01-30T00:00:00Z'::timestamptz AND $1::integer IS NOT NULL
           GROUP BY 1) s) a
       WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
     WHERE e.type = 'purchase') seen
@@ -213,10 +213,10 @@ SELECT DISTINCT problem FROM (
                         greatest(a.exposed_at, a.assigned_at) AS exposed
                       FROM (SELECT *, unit_key AS id FROM (
                           SELECT coalesce(m.person, e.unit_key) AS unit_key, 0::smallint AS treatment, 0::bigint AS version,
-                            '2026-12-11T00:00:00Z'::timestamptz AS assigned_at, '2026-12-11T00:00:00Z'::timestamptz AS exposed_at
+                            '2026-01-01T00:00:00Z'::timestamptz AS assigned_at, '2026-01-01T00:00:00Z'::timestamptz AS exposed_at
                           FROM event e LEFT JOIN alias m ON m.unit_key = e.unit_key
-                          WHERE e.type = 'purchase' AND (e.type NOT LIKE '(%' OR e.type = '(moved purchase)' AND e.valid_until >= '2027-01-10T00:00:00Z'::timestamptz)
-                            AND e.occurred_at >= '2026-12-11T00:00:00Z'::timestamptz AND e.occurred_at < '2027-01-10T00:00:00Z'::timestamptz AND coalesce(e.valid_from, e.occurred_at) < '2027-01-10T00:00:00Z'::timestamptz AND $1::integer IS NOT NULL
+                          WHERE e.type = 'purchase' AND (e.type NOT LIKE '(%' OR e.type = '(moved purchase)' AND e.valid_until >= '2026-01-30T00:00:00Z'::timestamptz)
+                            AND e.occurred_at >= '2026-01-01T00:00:00Z'::timestamptz AND e.occurred_at < '2026-01-30T00:00:00Z'::timestamptz AND coalesce(e.valid_from, e.occurred_at) < '2026-01-30T00:00:00Z'::timestamptz AND $1::integer IS NOT NULL
                           GROUP BY 1) s) a
                       WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
                     WHERE e.type = 'purchase') e) dated) sent
