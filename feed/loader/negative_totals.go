@@ -32,12 +32,15 @@ func isOrderRefund(e experiment.Event) bool {
 	return e.Order != "" && e.ItemsTotal != nil && *e.ItemsTotal < 0
 }
 
+// hasTotalAtSQL is true if the order batch.order_id has a stored total with the time batch.at.
+const hasTotalAtSQL = `EXISTS (
+	SELECT FROM event e
+	WHERE e.order_id = batch.order_id AND ` + ordertable.IndexedSQL + ` AND e.occurred_at = batch.at AND e.type = 'purchase' AND e.items_total >= 0)`
+
 // placedAtSQL returns the orders $1 that have a stored total with the time $2.
 const placedAtSQL = `
-SELECT DISTINCT id FROM unnest($1::text[], $2::timestamptz[]) batch (id, at)
-WHERE EXISTS (
-	SELECT FROM event e
-	WHERE e.order_id = batch.id AND ` + ordertable.IndexedSQL + ` AND e.occurred_at = batch.at AND e.type = 'purchase' AND e.items_total >= 0)`
+SELECT DISTINCT order_id AS id FROM unnest($1::text[], $2::timestamptz[]) batch (order_id, at)
+WHERE ` + hasTotalAtSQL
 
 // cancelNegativeOrders gives a total of 0 to the events of a batch that are orders with a negative total, and returns a remark on them.
 func (s *scan) cancelNegativeOrders(ctx context.Context, lines []convert.Line, events []experiment.Event) ([]string, error) {
@@ -87,9 +90,7 @@ func (s *scan) cancelNegativeOrders(ctx context.Context, lines []convert.Line, e
 // the unit $4 has no total of the order, from any source, that is more than $6 earlier.
 const wholeOrdersSQL = `
 SELECT batch.id FROM unnest($1::uuid[], $2::text[], $3::timestamptz[], $4::uuid[], $5::boolean[]) batch (id, order_id, at, unit_key, may_be_new)
-WHERE EXISTS (
-		SELECT FROM event e
-		WHERE e.order_id = batch.order_id AND ` + ordertable.IndexedSQL + ` AND e.occurred_at = batch.at AND e.type = 'purchase' AND e.items_total >= 0)
+WHERE ` + hasTotalAtSQL + `
 	OR batch.may_be_new AND NOT EXISTS (
 		SELECT FROM event e
 		WHERE e.unit_key = batch.unit_key AND e.order_id = batch.order_id AND e.occurred_at < batch.at - $6::interval

@@ -18,15 +18,16 @@ import (
 // by seconds. A trigger cannot see a purchase event that lacks the order ID, and xpd.track cannot see
 // an event from the HTTP API. The check in this file finds the resulting pairs, whatever their order of arrival.
 
+// hasRowsSQL looks for the rows of files and tables and for the events of xpd.track, among the events of the types $1 in a sample of
+// pages, which is cheaper than a sample of units.
+var hasRowsSQL = `
+SELECT EXISTS (
+	SELECT FROM event ` + PageSampleSQL(500) + `
+	WHERE type = ANY ($1) AND (is_from_sql OR ` + isStoredFileRowSQL + ` OR ` + ordertable.FromTableSQL + `)) AS found`
+
 const (
 	// isStoredFileRowSQL is isFileRowSQL for a row of the event table.
 	isStoredFileRowSQL = `(created_at IS NULL AND NOT ` + ordertable.NotFromFileSQL + ` AND NOT ` + ordertable.FromTableSQL + `)`
-
-	// hasRowsSQL looks for the rows of files and tables and for the events of xpd.track, among the events of the types $1 in a sample of about 500 pages, which is cheaper than a sample of units.
-	hasRowsSQL = `
-SELECT EXISTS (
-	SELECT FROM event TABLESAMPLE SYSTEM (least(100, 100.0 * 500 * 8192 / greatest(1, ` + eventBytesSQL + `))) REPEATABLE (1)
-	WHERE type = ANY ($1) AND (is_from_sql OR ` + isStoredFileRowSQL + ` OR ` + ordertable.FromTableSQL + `)) AS found`
 
 	// exposureSampleSQL selects the keys of up to 1,000 units that were exposed in the run $1.
 	exposureSampleSQL = `(SELECT unit_key FROM (SELECT unit_key, run_id FROM exposure ORDER BY unit_key, run_id LIMIT 100000) low WHERE run_id = $1 LIMIT 1000)`

@@ -13,13 +13,12 @@ import (
 
 // The checks in this file find purchase events that the rules for orders treat in another way than their sender has probably meant.
 
-// sampledRefundPages limits how much of the table event PostgreSQL reads, because no index finds refunds. The report engine reads all purchases.
-const sampledRefundPages = `20000`
+// OrderCheckPages limits a check for which no index exists to about a million events in PostgreSQL. The report engine reads all purchases.
+const OrderCheckPages = 20_000
 
 // fromAllOrdersSQL returns the clauses FROM and WHERE for the servers' purchase events e of all units since a time, with their aliases m.
 func fromAllOrdersSQL(q *Query, s Scope, since time.Time) string {
-	events := q.choose(`event e TABLESAMPLE SYSTEM (least(100, 100.0 * `+sampledRefundPages+` * 8192 / greatest(1, `+eventBytesSQL+`))) REPEATABLE (1)`,
-		columnar.PurchaseTable+` e`)
+	events := q.choose(`event e `+PageSampleSQL(OrderCheckPages), columnar.PurchaseTable+` e`)
 	isKnown := `e.occurred_at >= ` + q.Arg(since.Add(-s.tolerance), "timestamptz") + ` AND NOT (` + isAfterCutoffSQL(q, s, effectiveTimeSQL) + `)`
 	if s.asOf != nil {
 		isKnown += ` AND e.received_at <= ` + q.Arg(*s.asOf, "timestamptz")

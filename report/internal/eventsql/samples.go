@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"math"
+	"strconv"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -35,10 +36,10 @@ func Pace(ctx context.Context, v View, run int32, now time.Time) (p power.Pace, 
 
 // PropertiesSQL selects the event properties that are suitable for a breakdown, most common first, from a sample of
 // about 60 table pages. It also selects the attributes that feeds (scheduled imports) have imported.
-const PropertiesSQL = `
+var PropertiesSQL = `
 SELECT ARRAY(
 	SELECT p.key
-	FROM event TABLESAMPLE SYSTEM (least(100, 100.0 * 60 * 8192 / greatest(1, ` + eventBytesSQL + `))) REPEATABLE (1), jsonb_each_text(properties) p
+	FROM event ` + PageSampleSQL(60) + `, jsonb_each_text(properties) p
 	GROUP BY p.key
 	HAVING count(DISTINCT p.value) <= greatest(5, count(*) / 5)
 	ORDER BY count(*) DESC, p.key
@@ -46,6 +47,11 @@ SELECT ARRAY(
 
 // eventBytesSQL is the size of all partitions of the event table, without indexes.
 const eventBytesSQL = `(SELECT sum(heap_bytes)::bigint FROM event_partition)`
+
+// PageSampleSQL returns the clause that limits the table event to a repeatable sample of about the given number of pages.
+func PageSampleSQL(pages int) string {
+	return `TABLESAMPLE SYSTEM (least(100, 100.0 * ` + strconv.Itoa(pages) + ` * 8192 / greatest(1, ` + eventBytesSQL + `))) REPEATABLE (1)`
+}
 
 // RowsSQL estimates how many rows a report has to read for each metric. The divisors convert table sizes in bytes to rows.
 const RowsSQL = `SELECT ` + eventBytesSQL + ` / 110 + pg_relation_size('exposure') / 30`

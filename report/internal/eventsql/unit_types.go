@@ -12,12 +12,12 @@ import (
 
 // unitTypesSQL counts the events of the types $2 between the times $3 and $4 by the type of their unit, in a sample of about 500 pages. It also
 // selects the unit type of the run $1, if that run exists. Erased units have no type.
-const unitTypesSQL = `
+var unitTypesSQL = `
 SELECT event, u.type AS unit_type, count(*) AS events, coalesce(
 	(SELECT l.unit_type FROM run r JOIN experiment e ON e.id = r.experiment_id JOIN layer l ON l.id = e.layer_id WHERE r.id = $1), '') AS expected
 FROM (
 	SELECT type AS event, unit_key, row_number() OVER (PARTITION BY type ORDER BY md5(id::text)) AS no
-	FROM event TABLESAMPLE SYSTEM (least(100, 100.0 * 500 * 8192 / greatest(1, ` + eventBytesSQL + `))) REPEATABLE (1)
+	FROM event ` + PageSampleSQL(500) + `
 	WHERE type = ANY ($2) AND occurred_at BETWEEN $3 AND $4
 ) sample
 CROSS JOIN LATERAL (SELECT key, type FROM unit WHERE key = sample.unit_key OFFSET 0) u

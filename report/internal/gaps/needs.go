@@ -84,8 +84,8 @@ func (l List) FindMissing(ctx context.Context, s eventsql.Scope, e experiment.Ex
 const MergedKeysSQL = `(ARRAY(SELECT other.unit_key FROM alias own JOIN alias other USING (person) WHERE own.unit_key = e.unit_key) || e.unit_key)`
 
 // splitOrdersSQL reads the totals that were stored at the removal from split_order. No index finds the totals that have arrived since, so
-// the statement looks for them in a sample of about a million events.
-const splitOrdersSQL = `
+// the statement looks for them in a sample of the events.
+var splitOrdersSQL = `
 SELECT count(DISTINCT (e.unit_key, e.order_id)), array_agg(DISTINCT e.month)
 FROM (
 	SELECT e.unit_key, e.order_id, s.month FROM split_order s
@@ -93,7 +93,7 @@ FROM (
 	WHERE s.occurred_at BETWEEN $3 AND $4
 	UNION ALL
 	SELECT e.unit_key, e.order_id, o.month
-	FROM event e TABLESAMPLE SYSTEM (least(100, 100.0 * 20000 * 8192 / greatest(1, (SELECT sum(heap_bytes) FROM event_partition)))) REPEATABLE (1)
+	FROM event e ` + eventsql.PageSampleSQL(eventsql.OrderCheckPages) + `
 	CROSS JOIN LATERAL (SELECT type FROM unit WHERE key = e.unit_key OFFSET 0) u
 	CROSS JOIN LATERAL (SELECT month FROM removed_order WHERE hash = ` + ordertable.AnonymousIDSQL + `::uuid OFFSET 0) o
 	WHERE EXISTS (SELECT FROM removed_order) AND e.type = 'purchase' AND e.order_id IS NOT NULL AND e.items_total >= 0 AND e.valid_from IS NULL

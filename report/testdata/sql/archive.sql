@@ -455,7 +455,7 @@ FROM (
   WHERE s.occurred_at BETWEEN $3 AND $4
   UNION ALL
   SELECT e.unit_key, e.order_id, o.month
-  FROM event e TABLESAMPLE SYSTEM (least(100, 100.0 * 20000 * 8192 / greatest(1, (SELECT sum(heap_bytes) FROM event_partition)))) REPEATABLE (1)
+  FROM event e TABLESAMPLE SYSTEM (least(100, 100.0 * 20000 * 8192 / greatest(1, (SELECT sum(heap_bytes)::bigint FROM event_partition)))) REPEATABLE (1)
   CROSS JOIN LATERAL (SELECT type FROM unit WHERE key = e.unit_key OFFSET 0) u
   CROSS JOIN LATERAL (SELECT month FROM removed_order WHERE hash = md5(convert_to(u.type || ' ' || e.order_id, 'UTF8'))::uuid OFFSET 0) o
   WHERE EXISTS (SELECT FROM removed_order) AND e.type = 'purchase' AND e.order_id IS NOT NULL AND e.items_total >= 0 AND e.valid_from IS NULL
