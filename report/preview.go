@@ -46,7 +46,7 @@ func (r *Reporter) Preview(ctx context.Context, key string, s Settings) (out con
 		if err := tx.QueryRow(ctx, eventsql.RowsSQL).Scan(&rows); err != nil {
 			return err
 		}
-		return tx.QueryRow(ctx, eventsql.PropertiesSQL).Scan(&out.Properties, &attributes)
+		return tx.QueryRow(ctx, eventsql.PropertiesSQL()).Scan(&out.Properties, &attributes)
 	})
 	if err != nil {
 		return out, fmt.Errorf("cannot preview the report on experiment %q: %w", key, err)

@@ -20,10 +20,12 @@ import (
 
 // hasRowsSQL looks for the rows of files and tables and for the events of xpd.track, among the events of the types $1 in a sample of
 // pages, which is cheaper than a sample of units.
-var hasRowsSQL = `
+func hasRowsSQL() string {
+	return `
 SELECT EXISTS (
 	SELECT FROM event ` + PageSampleSQL(500) + `
 	WHERE type = ANY ($1) AND (is_from_sql OR ` + isStoredFileRowSQL + ` OR ` + ordertable.FromTableSQL + `)) AS found`
+}
 
 const (
 	// isStoredFileRowSQL is isFileRowSQL for a row of the event table.
@@ -84,7 +86,7 @@ type sampledEvent struct {
 // FindSuspectedDuplicates returns the event types of e's metrics whose imported events since a time seem to repeat other events.
 func (s Scope) FindSuspectedDuplicates(ctx context.Context, e experiment.Experiment, since time.Time) (found []content.SuspectedDuplicates, err error) {
 	types := listEventTypes(e)
-	imported, err := collect[struct{ Found bool }](ctx, s.postgresQuery(types), "look for imported events", hasRowsSQL)
+	imported, err := collect[struct{ Found bool }](ctx, s.postgresQuery(types), "look for imported events", hasRowsSQL())
 	if err != nil || !imported[0].Found {
 		return nil, err
 	}

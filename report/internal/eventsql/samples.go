@@ -36,7 +36,8 @@ func Pace(ctx context.Context, v View, run int32, now time.Time) (p power.Pace, 
 
 // PropertiesSQL selects the event properties that are suitable for a breakdown, most common first, from a sample of
 // about 60 table pages. It also selects the attributes that feeds (scheduled imports) have imported.
-var PropertiesSQL = `
+func PropertiesSQL() string {
+	return `
 SELECT ARRAY(
 	SELECT p.key
 	FROM event ` + PageSampleSQL(60) + `, jsonb_each_text(properties) p
@@ -44,6 +45,7 @@ SELECT ARRAY(
 	HAVING count(DISTINCT p.value) <= greatest(5, count(*) / 5)
 	ORDER BY count(*) DESC, p.key
 	LIMIT 12), ARRAY(SELECT name FROM attribute_name ORDER BY name LIMIT 8)`
+}
 
 // eventBytesSQL is the size of all partitions of the event table, without indexes.
 const eventBytesSQL = `(SELECT sum(heap_bytes)::bigint FROM event_partition)`

@@ -12,7 +12,8 @@ import (
 
 // unitTypesSQL counts the events of the types $2 between the times $3 and $4 by the type of their unit, in a sample of about 500 pages. It also
 // selects the unit type of the run $1, if that run exists. Erased units have no type.
-var unitTypesSQL = `
+func unitTypesSQL() string {
+	return `
 SELECT event, u.type AS unit_type, count(*) AS events, coalesce(
 	(SELECT l.unit_type FROM run r JOIN experiment e ON e.id = r.experiment_id JOIN layer l ON l.id = e.layer_id WHERE r.id = $1), '') AS expected
 FROM (
@@ -24,6 +25,7 @@ CROSS JOIN LATERAL (SELECT key, type FROM unit WHERE key = sample.unit_key OFFSE
 WHERE no <= 200
 GROUP BY 1, 2
 ORDER BY 1, 3 DESC, 2`
+}
 
 type unitTypeCount struct {
 	Event, UnitType, Expected string
@@ -31,7 +33,7 @@ type unitTypeCount struct {
 }
 
 func (s Scope) countUnitTypes(ctx context.Context, eventTypes []string, from, to time.Time) ([]unitTypeCount, error) {
-	return collect[unitTypeCount](ctx, s.postgresQuery(s.Run, eventTypes, from, to), "find the unit types of the events", unitTypesSQL)
+	return collect[unitTypeCount](ctx, s.postgresQuery(s.Run, eventTypes, from, to), "find the unit types of the events", unitTypesSQL())
 }
 
 // ListUnitTypes returns the unit types that a sample of one type's events names, in alphabetical order.

@@ -85,7 +85,8 @@ const MergedKeysSQL = `(ARRAY(SELECT other.unit_key FROM alias own JOIN alias ot
 
 // splitOrdersSQL reads the totals that were stored at the removal from split_order. No index finds the totals that have arrived since, so
 // the statement looks for them in a sample of the events.
-var splitOrdersSQL = `
+func splitOrdersSQL() string {
+	return `
 SELECT count(DISTINCT (e.unit_key, e.order_id)), array_agg(DISTINCT e.month)
 FROM (
 	SELECT e.unit_key, e.order_id, s.month FROM split_order s
@@ -101,6 +102,7 @@ FROM (
 	OFFSET 0
 ) e
 WHERE e.month = ANY ($2::text[]) AND ($1 = 0 OR EXISTS (SELECT FROM exposure WHERE run_id = $1 AND unit_key = ANY ` + MergedKeysSQL + ` OFFSET 0))`
+}
 
 // FindSplitOrders counts the orders of the scope's units that have a total in the time range, and whose earlier total is missing.
 // It returns nil if there is no such order.
@@ -109,7 +111,7 @@ func (l List) FindSplitOrders(ctx context.Context, s eventsql.Scope, from, to ti
 		return found, nil
 	}
 	var out content.SplitOrders
-	if err := s.Tx.QueryRow(ctx, splitOrdersSQL, s.Run, l.Months(), from, to).Scan(&out.Orders, &out.Months); err != nil {
+	if err := s.Tx.QueryRow(ctx, splitOrdersSQL(), s.Run, l.Months(), from, to).Scan(&out.Orders, &out.Months); err != nil {
 		return nil, fmt.Errorf("count the orders whose earlier events were removed: %w", err)
 	}
 	if out.Orders > 0 {
