@@ -85,7 +85,10 @@ func TestKeptAttributes_sentBySDKs(t *testing.T) {
 	send(2, 10, "DE")
 	mustAlias(t, a.Store, visitor(1), storetest.User(3))
 	send(3, 10, "DE")
-	for user := 1; user <= 3; user++ {
+	testkit.Must(a.MoveExperiment(t.Context(), "banner", experiment.StateStopped, 0))(t)
+	testkit.Must(a.StepExperiment(t.Context(), "banner", experiment.Step{To: experiment.StateRunning, NewRun: true}, 0))(t)
+	send(4, 10, "DE") // The assignment has waited in a queue since the first run.
+	for user := 1; user <= 4; user++ {
 		a.wantKept(user, experiment.KeptAttributes{"country": "DE"})
 	}
 }

@@ -2,6 +2,7 @@ package pgstore
 
 import (
 	"context"
+	"encoding/json"
 	"slices"
 
 	"github.com/xpd-platform/xpd/experiment"
@@ -15,8 +16,17 @@ func NewLateWriter(s *Store) late.Writer { return lateWriter{s} }
 type lateWriter struct{ *Store }
 
 func (w lateWriter) WriteAssignments(ctx context.Context, decisions []experiment.Decided) error {
-	_, err := w.writeDecisions(ctx, decisions)
+	_, err := w.writeDecisionsWith(ctx, decisions, encodeStoredAttributes)
 	return err
+}
+
+// encodeStoredAttributes keeps all attributes that another primary has stored, even if the experiment no longer keeps them.
+func encodeStoredAttributes(_ *experiment.Snapshot, g experiment.Given) string {
+	if g.Attributes == nil || len(*g.Attributes) == 0 {
+		return ""
+	}
+	text, _ := json.Marshal(g.Attributes) // The values were decoded from JSON.
+	return string(text)
 }
 
 func (w lateWriter) WriteExposures(ctx context.Context, exposures []late.Exposure) error {

@@ -21,13 +21,26 @@ import (
 // Most decisions match what a node would have assigned, and are written concurrently with other enrollments.
 // Decisions that arrive after an edit or an identity merge are written under the exclusive definitions lock.
 func (s *Store) writeDecisions(ctx context.Context, decisions []experiment.Decided) (experiment.Written, error) {
+	return s.writeDecisionsWith(ctx, decisions, encodeKeptAttributes)
+}
+
+// attributeEncoder returns the JSON object to store with an assignment, or an empty string.
+type attributeEncoder func(*experiment.Snapshot, experiment.Given) string
+
+// encodeKeptAttributes selects the attributes that the experiment keeps now, also for an assignment of an earlier run.
+func encodeKeptAttributes(snap *experiment.Snapshot, g experiment.Given) string {
+	currentRun, _ := snap.Run(g.Experiment)
+	return snap.EncodeKeptAttributes(currentRun, *cmp.Or(g.Attributes, new(experiment.KeptAttributes)))
+}
+
+func (s *Store) writeDecisionsWith(ctx context.Context, decisions []experiment.Decided, encode attributeEncoder) (experiment.Written, error) {
 	var sum experiment.Written
 	for exclusive := false; len(decisions) > 0; {
 		snap, err := s.Definitions(ctx)
 		if err != nil {
 			return sum, err
 		}
-		w, err := s.tryWriteDecisions(ctx, snap, decisions, exclusive)
+		w, err := s.tryWriteDecisions(ctx, snap, decisions, encode, exclusive)
 		if errors.Is(err, errStale) {
 			if _, err = s.refresh(ctx, snap.Version()); err == nil {
 				continue
@@ -48,13 +61,15 @@ var errStale = errors.New("the experiment definitions have changed")
 
 // tryWriteDecisions makes one attempt to store the decisions. If exclusive is set, it runs under the exclusive definitions
 // lock. Otherwise it holds no lock between round trips, so that a hung node blocks no other node.
-func (s *Store) tryWriteDecisions(ctx context.Context, snap *experiment.Snapshot, decisions []experiment.Decided, exclusive bool) (*decisionWriter, error) {
+func (s *Store) tryWriteDecisions(
+	ctx context.Context, snap *experiment.Snapshot, decisions []experiment.Decided, encode attributeEncoder, exclusive bool,
+) (*decisionWriter, error) {
 	begin := func(db DB) *decisionWriter {
 		return &decisionWriter{
 			db: db, snap: snap, now: s.timestamp(), exclusive: exclusive, enrollBatch: newEnrollBatch(nil, snap.Version()),
 			known: map[experiment.UnitKey]experiment.Known{}, conflictRows: map[rowKey]experiment.Assignment{}, strays: map[string][]byte{},
 			runs: map[experiment.RunOf]experiment.Run{}, overridden: map[rowKey]*time.Time{}, wasRewound: s.rewindMark() > 0,
-			versions: map[int32][]int64{}, mergedRepeats: map[rowKey]experiment.Assignment{},
+			versions: map[int32][]int64{}, mergedRepeats: map[rowKey]experiment.Assignment{}, encode: encode,
 		}
 	}
 	if !exclusive {
@@ -82,6 +97,7 @@ type decisionWriter struct {
 	db         DB
 	snap       *experiment.Snapshot
 	now        time.Time
+	encode     attributeEncoder
 	exclusive  bool // the transaction holds the exclusive definitions lock
 	wasRewound bool // runs and versions may have been lost
 
@@ -250,7 +266,7 @@ func (w *decisionWriter) plan(ctx context.Context, d experiment.Decided, state u
 				w.Present++
 			}
 			w.units[key] = known.Speaker(d.Unit)
-			w.add(k, row, w.snap.EncodeKeptAttributes(row.RunID, *cmp.Or(g.Attributes, new(experiment.KeptAttributes))))
+			w.add(k, row, w.encode(w.snap, g))
 			known.Assignments = append(slices.DeleteFunc(slices.Clone(known.Assignments), func(a experiment.Assignment) bool { return a.RunID == row.RunID }), row)
 			w.trackNewRow(key, w.snap.LayerOf(g.Experiment), fit, known.Person != nil)
 		}

@@ -125,6 +125,13 @@ func TestRecovery_matchesModel(t *testing.T) {
 			lost, current, h := shared.fork()
 			lostLogs := lost.live(random, logs, 300, seed%2*3)
 			currentLogs := current.live(random, logs, 150, 50)
+			if seed%3 == 1 { // The lost rows then belong to an earlier run, and have an attribute that the experiment no longer keeps.
+				next := splitButton(50)
+				next.KeepAttributes = nil
+				testkit.Must(current.MoveExperiment(t.Context(), "button", experiment.StateStopped, 0))(t)
+				testkit.Must(current.ReviseExperiment(t.Context(), next, 0))(t)
+				testkit.Must(current.StepExperiment(t.Context(), "button", experiment.Step{To: experiment.StateRunning, NewRun: true}, 0))(t)
+			}
 			if seed%3 == 2 { // The snapshot precedes the fork, so all shared rows are saved too.
 				h.FirstLost = 3
 			}
