@@ -19,8 +19,18 @@ import (
 //
 // ForgetUnit records the time of the erasure, even for an unknown ID, so that earlier data is discarded if it arrives later.
 func (s *Store) ForgetUnit(ctx context.Context, u experiment.Unit) (experiment.Forgotten, error) {
-	return s.eraseIDs(ctx, idsOfSQL, [16]byte(u.Key()))
+	return s.eraseIDs(ctx, idsToEraseSQL, [16]byte(u.Key()))
 }
+
+// idsToEraseSQL adds to an identity the anonymous IDs whose merge into it a recovery of lost writes has left out, unless they have been
+// merged since. The erasure removes the only record of such a merge.
+const idsToEraseSQL = `
+WITH own AS MATERIALIZED (` + idsOfSQL + `)
+SELECT unit_key FROM own
+UNION
+SELECT l.unit_key FROM lost_write l
+WHERE l.other_key = ANY (ARRAY(SELECT unit_key FROM own)) AND l.kind = 'merge' AND l.outcome <> 'pending'
+	AND NOT EXISTS (SELECT FROM alias WHERE unit_key = l.unit_key OFFSET 0)`
 
 // eraseIDs erases the IDs of one user, whose keys the query returns under the exclusive definitions lock.
 func (s *Store) eraseIDs(ctx context.Context, query string, args ...any) (experiment.Forgotten, error) {

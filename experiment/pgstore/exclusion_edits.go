@@ -12,6 +12,9 @@ import (
 	"github.com/xpd-platform/xpd/experiment/internal/impact"
 )
 
+// exclusionsField names an edit that has excluded or readmitted enrolled units.
+const exclusionsField = "exclusions"
+
 // exclusionEditsSQL reads the versions of flags, segments and domains whose impact biases the experiment $1, after the time $2.
 const exclusionEditsSQL = `
 SELECT kind, key, version, definition, at, author, reason
@@ -46,7 +49,7 @@ func (s *Store) addExclusionEdits(ctx context.Context, e experiment.Experiment, 
 		if !isListed && list.Enrolled.touches(e.Key) && (e.Run.StoppedAt.IsZero() || r.At.Before(e.Run.StoppedAt)) {
 			edits = append(edits, experiment.TargetVersion{
 				Kind: r.Kind, Key: r.Key, Version: r.Version, At: r.At.UTC(), Author: r.Author, Reason: r.Reason,
-				Changes: []experiment.Change{{Field: "exclusions", Effect: experiment.EffectBias, Why: impact.BiasReason}},
+				Changes: []experiment.Change{{Field: exclusionsField, Effect: experiment.EffectBias, Why: impact.BiasReason}},
 			})
 		}
 	}
@@ -79,7 +82,7 @@ func (s *Store) listExclusionSteps(ctx context.Context, e experiment.Experiment)
 			for _, step := range f.ListExclusionSteps(e.Key, slices.MaxFunc([]time.Time{v.At, e.Run.StartedAt}, time.Time.Compare)) {
 				if !step.At.After(end) && (until == nil || step.At.Before(*until)) {
 					v.Key, v.At = f.Key, step.At
-					v.Changes = []experiment.Change{{Field: "exclusions", Effect: experiment.EffectBias, Why: "as scheduled, " + step.Describe() + "; " + impact.BiasReason}}
+					v.Changes = []experiment.Change{{Field: exclusionsField, Effect: experiment.EffectBias, Why: "as scheduled, " + step.Describe() + "; " + impact.BiasReason}}
 					steps = append(steps, v)
 				}
 			}

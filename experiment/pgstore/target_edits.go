@@ -22,7 +22,8 @@ ORDER BY kind, key, version`
 
 // TargetEdits returns the versions of domains, segments and flags that bias the current run of e, oldest first. These are edits
 // that were made during the run, after its first unit had enrolled. Each version lists only the changes that cause a bias.
-// An edit of an ID list counts only if it added or removed a unit that was enrolled in the run.
+// An edit of an ID list counts only if it added or removed a unit that was enrolled in the run. The result also has the
+// biasing changes that were lost with a primary, including those of e itself, which have the kind "experiment".
 func (s *Store) TargetEdits(ctx context.Context, e experiment.Experiment) ([]experiment.TargetVersion, error) {
 	var rows []targetRow
 	err := s.db.Read(ctx, func(ctx context.Context, c *pgx.Conn) (err error) {
@@ -41,6 +42,9 @@ func (s *Store) TargetEdits(ctx context.Context, e experiment.Experiment) ([]exp
 	}
 	if err == nil {
 		out, err = s.addExclusionEdits(ctx, e, out)
+	}
+	if err == nil {
+		out, err = s.addLostEdits(ctx, e, out)
 	}
 	slices.SortStableFunc(out, func(a, b experiment.TargetVersion) int { return a.At.Compare(b.At) })
 	for len(out) > 0 && err == nil {
@@ -70,17 +74,23 @@ func selectBiasingEdits(e experiment.Experiment, rows []targetRow) (edits []expe
 	return edits, err
 }
 
-// readTargetVersionsFor returns all versions of the domains and segments on which the enrollment of e depends.
-func (s *Store) readTargetVersionsFor(ctx context.Context, c *pgx.Conn, e experiment.Experiment) ([]targetRow, error) {
-	d := experiment.Definitions{Compile: s.compiler.rule}
-	var err error
+// readTargets returns the definitions that Definitions.Asked needs.
+func (s *Store) readTargets(ctx context.Context, c *pgx.Conn) (d experiment.Definitions, err error) {
+	d.Compile = s.compiler.rule
 	if d.Layers, err = readLayers(ctx, c); err != nil {
-		return nil, err
+		return d, err
 	}
 	if d.Domains, err = readDomains(ctx, c); err != nil {
-		return nil, err
+		return d, err
 	}
-	if d.Segments, err = readSegments(ctx, c); err != nil {
+	d.Segments, err = readSegments(ctx, c)
+	return d, err
+}
+
+// readTargetVersionsFor returns all versions of the domains and segments on which the enrollment of e depends.
+func (s *Store) readTargetVersionsFor(ctx context.Context, c *pgx.Conn, e experiment.Experiment) ([]targetRow, error) {
+	d, err := s.readTargets(ctx, c)
+	if err != nil {
 		return nil, err
 	}
 	dependencies := d.Asked(e) // the keys of the domains and segments that enrollment evaluates

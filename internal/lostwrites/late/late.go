@@ -16,6 +16,27 @@ type Writer interface { //nolint:iface,interfacebloat // The store and the recov
 	WriteAssignments(ctx context.Context, decisions []experiment.Decided) error
 	WriteExposures(ctx context.Context, exposures []Exposure) error
 	WriteEvents(ctx context.Context, events []Event) error
+
+	// RecordBias marks the runs whose enrolled units a lost change has treated differently.
+	RecordBias(ctx context.Context, change Change) error
+	// ListAffectedExperiments returns the keys of the experiments that a lost change of a domain or a segment has given another audience.
+	ListAffectedExperiments(ctx context.Context, change Change) ([]string, error)
+}
+
+// KindExperiment is the Kind of an experiment's Change.
+const KindExperiment experiment.TargetKind = "experiment"
+
+// Change is a lost version of a definition.
+type Change struct {
+	Kind       experiment.TargetKind
+	Key        string
+	Version    int64
+	At         time.Time
+	Author     string
+	State      experiment.State // of an experiment
+	Definition []byte           // in its stored form
+
+	Biased []string // the experiments whose enrolled units the change has excluded or readmitted
 }
 
 // Exposure is an exposure in a known run.

@@ -48,7 +48,9 @@ UNION ALL SELECT xmin, unit_key, at, 'exclusion', '', NULL, NULL, reason, NULL, 
 UNION ALL SELECT w.xmin, unit_key, at, 'tester', x.key, NULL, NULL, NULL, treatment, NULL FROM forced w JOIN experiment x ON x.id = w.experiment_id`
 
 const extractChangesSQL = `
-SELECT u.key, NULL, w.at, jsonb_strip_nulls(to_jsonb(w) - '{xmin,unit_key,definition}'::text[] || jsonb_build_object(` + unitSQL + `))
+SELECT u.key, NULL, w.at, jsonb_strip_nulls(to_jsonb(w) - '{xmin,unit_key,definition}'::text[] || jsonb_build_object(` + unitSQL + `, 'biased_experiments', (
+		SELECT jsonb_agg(DISTINCT biased) FROM flag_impact i, unnest(i.biases) biased
+		WHERE i.biases <> '{}' AND (i.kind, i.key, i.version) = (w.object, w.key, w.version))))
 	|| CASE WHEN w.definition IS NULL THEN '{}' ELSE jsonb_build_object('definition', w.definition) END
 FROM (` + changesSQL + `) w LEFT JOIN unit u ON u.key = w.unit_key
 WHERE lost(w) AND (w.unit_key IS NULL OR u.key IS NOT NULL) ORDER BY w.at`
@@ -72,10 +74,12 @@ SELECT u.key, NULL, erased_at(u.key), jsonb_build_object(` + unitSQL + `, ` + ru
 FROM assignment_conflict w` + joinRunSQL + `
 WHERE lost(w)`
 
-// An exposure is saved under the ID that the application has named, whose history the variance reduction reads. An exposure that
-// waits for its assignment may have only the unit's key. That unit is not erased, because an erasure deletes such exposures.
+// An exposure is saved under the ID that the application has named, whose history the variance reduction reads. If a merged
+// ID has the assignment, that ID is the other key. An exposure that waits for its assignment may have only the unit's key. That unit is
+// not erased, because an erasure deletes such exposures.
 const extractExposuresSQL = `
-SELECT CASE WHEN w.is_early THEN w.unit_key ELSE u.key END, NULL, w.at, jsonb_build_object(` + unitSQL + `, ` + assignmentSQL + `, 'exposed_at', w.at)
+SELECT CASE WHEN w.is_early THEN w.unit_key ELSE u.key END, nullif(w.assignment_key, w.unit_key), w.at,
+	jsonb_build_object(` + unitSQL + `, ` + assignmentSQL + `, 'exposed_at', w.at)
 FROM (
 	SELECT coalesce(reported_key, unit_key) AS unit_key, unit_key AS assignment_key, run_id, exposed_at AS at, false AS is_early FROM exposure w WHERE lost(w)
 	UNION ALL

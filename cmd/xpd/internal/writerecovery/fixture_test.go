@@ -17,6 +17,7 @@ import (
 	"github.com/xpd-platform/xpd/cmd/xpd/internal/writerecovery"
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/experiment/pgstore"
+	"github.com/xpd-platform/xpd/experiment/targeting"
 	"github.com/xpd-platform/xpd/internal/lostwrites"
 	"github.com/xpd-platform/xpd/internal/lostwrites/wire"
 	"github.com/xpd-platform/xpd/internal/pgtest"
@@ -36,7 +37,7 @@ func startSite(t *testing.T, pool *pgxpool.Pool, rewindMark int64) site {
 	t.Helper()
 	store := testkit.Must(pgstore.New(pgstore.Options{
 		DB: pgtest.DB{Pool: pool}, Now: time.Now, Logger: slog.New(slog.DiscardHandler), Registry: prometheus.NewRegistry(),
-		RewindMark: func() int64 { return rewindMark },
+		Compile: targeting.Rules(), RewindMark: func() int64 { return rewindMark },
 		ListenConn: func(ctx context.Context) (*pgx.Conn, error) { return pgx.ConnectConfig(ctx, pool.Config().ConnConfig) },
 	}))(t)
 	ctx, cancel := context.WithCancel(t.Context())

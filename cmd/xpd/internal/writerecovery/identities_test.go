@@ -127,6 +127,36 @@ func TestRecovery_matchesModelOfIdentities(t *testing.T) {
 				current.recoverFrom(lost.save(h), random)
 				current.expectIdentities(want)
 			}
+			for i := range 12 { // These erasures also reach the devices of the merges that were left out.
+				account := strconv.Itoa(1 + i)
+				testkit.Must(current.ForgetUnit(t.Context(), user(account)))(t)
+				for device, to := range lostLog.accountOf {
+					if to == account && want.accountOf[device] == "" {
+						want.erase(device)
+					}
+				}
+				want.erase(account)
+			}
+			current.expectIdentities(want)
 		})
 	}
+}
+
+// An exposure belongs to the assignment that the user saw, even if the merge is left out and the account's number has a new owner.
+func TestRecovery_keepsExposureWhoseMergeIsLeftOut(t *testing.T) {
+	t.Parallel()
+	ctx := t.Context()
+	lost, current, h := startExperiment(t).fork()
+	for i := range 8 {
+		device, account := fmt.Sprint("device", i), strconv.Itoa(i)
+		lost.assign(device)
+		testkit.NoError(t, lost.Alias(ctx, user(device), user(account)))
+		testkit.Must(lost.Expose(ctx, user(account), []experiment.ExposureRequest{{Experiment: "button", At: time.Now()}}))(t)
+		if i > 1 {
+			current.assign(account)
+		}
+	}
+	current.expectRecovery(lost, h, "merge new_account 8", "assignment recovered 8", "exposure recovered 8")
+	current.expect(`SELECT count(*) FROM exposure JOIN unit ON key = unit_key WHERE id LIKE 'device%' AND reported_key IS NULL`, "8")
+	current.expect(`SELECT count(*) FROM exposure`, "8")
 }

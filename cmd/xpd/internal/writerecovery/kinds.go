@@ -27,7 +27,7 @@ const pending = "pending"
 // listKinds returns the kinds in the sequence in which their rows are stored.
 func listKinds() []kind {
 	return []kind{
-		{"change", extractChangesSQL, "", classifyChangeSQL, `NULL`, func(batch, context.Context) error { return nil }},
+		{"change", extractChangesSQL, "", classifyChangeSQL, `NULL`, batch.recordEffectsOfChanges},
 		{"merge", extractMergesSQL, "", classifyMergeSQL, checkMergeSQL, batch.storeMerges},
 		{"assignment", extractAssignmentsSQL, joinStoredAssignmentSQL, classifyAssignmentSQL, checkAssignmentSQL, batch.storeAssignments},
 		{"conflict", extractConflictsSQL, joinStoredRunSQL, classifyConflictSQL, checkConflictSQL, batch.storeConflicts},
@@ -78,13 +78,16 @@ const (
 LEFT JOIN experiment x ON x.key = l.data ->> 'experiment'
 LEFT JOIN run r ON r.experiment_id = x.id AND r.no = (l.data ->> 'run')::int4 AND r.started_at = (l.data ->> 'run_started_at')::timestamptz`
 
-	// identityAssignmentsSQL selects the assignments o of the unit and of the IDs that are merged with the unit.
+	// holderSQL is the ID that had the assignment. An exposure can name another ID, whose merge with the holder may have been left out.
+	holderSQL = `coalesce(l.other_key, l.unit_key)`
+
+	// identityAssignmentsSQL selects the assignments o of the holder and of the IDs that are merged with the holder.
 	identityAssignmentsSQL = `
-FROM (SELECT l.unit_key UNION SELECT m.unit_key FROM alias m WHERE m.person = (SELECT person FROM alias WHERE unit_key = l.unit_key)) id
+FROM (SELECT ` + holderSQL + ` UNION SELECT m.unit_key FROM alias m WHERE m.person = (SELECT person FROM alias WHERE unit_key = ` + holderSQL + `)) id (unit_key)
 CROSS JOIN LATERAL (SELECT * FROM assignment WHERE unit_key = id.unit_key OFFSET 0) o`
 
 	// joinStoredAssignmentSQL also finds the row's version v or an equivalent version, and the stored assignment a with the row's
-	// treatment, preferably of the unit itself.
+	// treatment, preferably of the holder itself.
 	joinStoredAssignmentSQL = joinStoredRunSQL + `
 LEFT JOIN LATERAL (
 	SELECT version FROM experiment_version v WHERE experiment_id = x.id AND at >= r.started_at AND ` + versionHashSQL + ` = l.data ->> 'version_hash'
@@ -93,11 +96,11 @@ LEFT JOIN LATERAL (
 LEFT JOIN treatment t ON t.experiment_id = x.id AND t.key = l.data ->> 'treatment'
 LEFT JOIN LATERAL (
 	SELECT o.unit_key, o.assigned_at` + identityAssignmentsSQL + `
-	WHERE o.run_id = r.id AND (o.treatment = t.no OR l.data ->> 'treatment' IS NULL) ORDER BY o.unit_key <> l.unit_key, o.assigned_at LIMIT 1
+	WHERE o.run_id = r.id AND (o.treatment = t.no OR l.data ->> 'treatment' IS NULL) ORDER BY o.unit_key <> ` + holderSQL + `, o.assigned_at LIMIT 1
 ) a ON true`
 
 	whenRunLostSQL        = ` WHEN r.id IS NULL THEN '` + wire.Definition + `'`
-	whenDefinitionLostSQL = whenRunLostSQL + ` WHEN v.version IS NULL AND l.data ->> 'version' IS NOT NULL THEN '` + wire.Definition + `'`
+	whenDefinitionLostSQL = whenRunLostSQL + ` WHEN v.version IS NULL AND l.data ->> 'version' IS NOT NULL OR ` + followsLostTargetingSQL + ` THEN '` + wire.Definition + `'`
 
 	// explainUnassignedSQL gives the reason why the unit lacks the row's treatment.
 	explainUnassignedSQL = `CASE WHEN EXISTS (
@@ -118,7 +121,7 @@ LEFT JOIN LATERAL (
 	WHEN a.unit_key IS NULL AND l.data ->> 'treatment' IS NOT NULL THEN ` + explainUnassignedSQL + `
 	WHEN ` + exposedAtSQL + ` <= l.at` + thenPresent + elsePending
 	checkExposureSQL = `CASE` + whenErasedSQL + `
-	WHEN ` + exposedAtSQL + ` IS NOT NULL OR EXISTS (SELECT FROM early_exposure WHERE unit_key = l.unit_key AND run_id = r.id)` + thenRecovered + `
+	WHEN ` + exposedAtSQL + ` IS NOT NULL OR EXISTS (SELECT FROM early_exposure WHERE unit_key = ` + holderSQL + ` AND run_id = r.id)` + thenRecovered + `
 	ELSE '` + wire.Rejected + `' END`
 )
 

@@ -112,7 +112,8 @@ FROM lost_write l`+joinStoredRunSQL+` WHERE `+isPendingSQL+` AND l.unit_key IS N
 }
 
 func (b batch) storeExposures(ctx context.Context) error {
-	exposures, err := readPending(ctx, b, `l.unit_key, coalesce(a.unit_key, l.unit_key), r.id, l.at`, func(row pgx.CollectableRow) (x late.Exposure, err error) {
+	const columns = `CASE WHEN ` + isMergedSQL + ` THEN l.unit_key ELSE ` + holderSQL + ` END, coalesce(a.unit_key, ` + holderSQL + `), r.id, l.at`
+	exposures, err := readPending(ctx, b, columns, func(row pgx.CollectableRow) (x late.Exposure, err error) {
 		err = row.Scan((*[16]byte)(&x.ReportedKey), (*[16]byte)(&x.AssignmentKey), &x.RunID, &x.At)
 		return x, err
 	})

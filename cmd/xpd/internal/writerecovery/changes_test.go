@@ -1,0 +1,137 @@
+package writerecovery_test
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/testkit"
+)
+
+func (s site) putSegment(g experiment.Segment) {
+	s.t.Helper()
+	testkit.Must(s.PutSegment(s.t.Context(), g, 0))(s.t)
+}
+
+func (s site) expose(id string) {
+	s.t.Helper()
+	testkit.Must(s.Expose(s.t.Context(), user(id), []experiment.ExposureRequest{{Experiment: "button", At: time.Now()}}))(s.t)
+}
+
+// startTargetedExperiment returns a site whose experiment uses the segment audience, which uses the segment inner.
+func startTargetedExperiment(t *testing.T) site {
+	t.Helper()
+	s, d := startExperiment(t), splitButton(1)
+	s.putSegment(experiment.Segment{Key: "inner", Rule: `country == "DE"`})
+	s.putSegment(experiment.Segment{Key: "audience", Rule: `segment("inner")`})
+	d.Eligible = `segment("audience")`
+	testkit.Must(s.ReviseExperiment(t.Context(), d, 0))(t)
+	return s
+}
+
+// A segment or a domain decides who enrolls, as the experiment's own rule does.
+func TestRecovery_listsEnrollmentsAfterALostChangeOfTheAudience(t *testing.T) {
+	t.Parallel()
+	widen := func(s site) { s.putSegment(experiment.Segment{Key: "inner", Rule: `country != ""`}) }
+	putEveryone := func(d experiment.Domain) func(site) {
+		d.Key = experiment.EveryoneDomain
+		return func(s site) { testkit.Must(s.PutDomain(s.t.Context(), d, 0))(s.t) }
+	}
+	for name, c := range map[string]struct {
+		change                func(site)
+		isRepeated, isLeftOut bool
+	}{
+		"rule of a nested segment": {change: widen, isLeftOut: true},
+		"repeated change":          {change: widen, isRepeated: true},
+		"ID list": {isLeftOut: true, change: func(s site) {
+			testkit.Must(s.ListUnits(s.t.Context(), "audience", []experiment.UnitKey{user("after").Key()}))(s.t)
+		}},
+		"description of a segment": {change: func(s site) {
+			s.putSegment(experiment.Segment{Key: "inner", Rule: `country == "DE"`, Description: "Germany"})
+		}},
+		"unused segment":          {change: func(s site) { s.putSegment(experiment.Segment{Key: "other", Rule: `country == "FR"`}) }},
+		"values of a domain":      {isLeftOut: true, change: putEveryone(experiment.Domain{Values: map[string]experiment.Value{"size": experiment.IntValue(2)}})},
+		"description of a domain": {change: putEveryone(experiment.Domain{Description: "All users"})},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			lost, current, h := startTargetedExperiment(t).fork()
+			lost.assign("before")
+			c.change(lost)
+			lost.assign("after")
+			lost.expose("before")
+			lost.expose("after")
+			if c.isRepeated {
+				c.change(current)
+			}
+			wantExposed, wantListed := "after before", ""
+			if c.isLeftOut {
+				wantExposed, wantListed = "before", "assignment after lost_definition, exposure after lost_definition"
+			}
+			current.recoverFrom(lost.save(h), rand.New(rand.NewPCG(1, 2)))
+			current.expect(`SELECT string_agg(id, ' ' ORDER BY id) FROM exposure JOIN unit ON key = unit_key`, wantExposed)
+			current.expect(`SELECT string_agg(concat_ws(' ', kind, data #>> '{unit,id}', outcome), ', ' ORDER BY no) FROM lost_write WHERE kind <> 'change'`, wantListed)
+		})
+	}
+}
+
+func offerDiscount(percent int64) experiment.Definition {
+	d := splitButton(1)
+	d.Treatments[0].Values = map[string]experiment.Value{"discount": experiment.IntValue(0)}
+	d.Treatments[1].Values = map[string]experiment.Value{"discount": experiment.IntValue(percent)}
+	return d
+}
+
+// The recovered events of the units that enrolled earlier show the effects of a lost change, so the run must list the change.
+func TestRecovery_keepsTheBiasOfLostChanges(t *testing.T) {
+	t.Parallel()
+	revise := func(s site, d experiment.Definition) { testkit.Must(s.ReviseExperiment(s.t.Context(), d, 0))(s.t) }
+	stop := func(s site) { testkit.Must(s.MoveExperiment(s.t.Context(), "button", experiment.StateStopped, 0))(s.t) }
+	for name, c := range map[string]struct {
+		change func(site)
+		want   string
+	}{
+		"values":                {func(s site) { revise(s, offerDiscount(99)) }, "experiment button treatments.green.values;"},
+		"values that came back": {func(s site) { revise(s, offerDiscount(99)); revise(s, offerDiscount(2)) }, "experiment button treatments.green.values;"},
+		"values after the stop": {func(s site) { stop(s); revise(s, offerDiscount(99)) }, ""},
+		"values of a new run": {func(s site) {
+			stop(s)
+			revise(s, offerDiscount(99))
+			testkit.Must(s.StepExperiment(s.t.Context(), "button", experiment.Step{To: experiment.StateRunning, NewRun: true}, 0))(s.t)
+		}, "experiment button treatments.green.values;"},
+		"weights": {func(s site) {
+			d := offerDiscount(2)
+			d.Treatments[1].Weight = 3
+			revise(s, d)
+		}, ""},
+		"exclusion by a flag": {func(s site) {
+			testkit.Must(s.PutSegment(s.t.Context(), experiment.Segment{Key: "staff"}, 0))(s.t)
+			testkit.Must(s.pool.Exec(s.t.Context(), `
+INSERT INTO flag_impact (flag, kind, key, version, impact, biases, author, reason, at)
+SELECT 'discount', kind, key, version, '{}', '{button}', '', '', at FROM target_version WHERE key = 'staff'`))(s.t)
+		}, "segment staff exclusions;"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			shared := startExperiment(t)
+			revise(shared, offerDiscount(2))
+			shared.assign("enrolled")
+			lost, current, h := shared.fork()
+			c.change(lost)
+			for _, h.ID = range []string{"primary", "standby"} {
+				current.recoverFrom(lost.save(h), rand.New(rand.NewPCG(1, 2)))
+			}
+			testkit.Must(current.pool.Exec(t.Context(), `DELETE FROM lost_write`))(t) // as after 90 days
+			var got strings.Builder
+			for _, v := range testkit.Must(current.TargetEdits(t.Context(), testkit.Must(current.Experiment(t.Context(), "button"))(t)))(t) {
+				fmt.Fprintf(&got, "%s %s %s;", v.Kind, v.Key, v.Changes[0].Field)
+			}
+			if got.String() != c.want {
+				t.Errorf("the biasing edits are %q, want %q", got.String(), c.want)
+			}
+		})
+	}
+}
