@@ -2,6 +2,7 @@ package pgstore
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"reflect"
 	"slices"
@@ -24,19 +25,19 @@ INSERT INTO lost_edit (run_id, kind, key, field, version, at, author) SELECT $1,
 	lostEditReason = "the change was lost with a primary, but the recovered events include its effects: start a new run"
 )
 
+// negligibleShare is the share of a run's duration for which a lost change may withdraw the treatments without biasing the run. A stop
+// shortly before the loss of a site must not cost the run its verdict.
+const negligibleShare = 0.01
+
 func (w lateWriter) RecordBias(ctx context.Context, change late.Change) error {
-	keys := change.Biased
-	if change.Kind == late.KindExperiment && change.State.Live() {
-		keys = []string{change.Key}
+	experiments, err := w.Experiments(ctx)
+	if err != nil {
+		return err
 	}
-	for _, key := range keys {
-		versions, err := w.Versions(ctx, key)
-		if err != nil && !errors.Is(err, experiment.ErrNotFound) {
-			return err
-		}
-		versions = slices.DeleteFunc(versions, func(v experiment.Version) bool { return v.UpdatedAt.After(change.At) })
-		if len(versions) > 0 && versions[len(versions)-1].State.Live() {
-			if err := w.recordLostEdit(ctx, versions[len(versions)-1].Experiment, change); err != nil {
+	for _, e := range experiments {
+		isOwn := change.Kind == late.KindExperiment && change.Key == e.Key
+		if isOwn || slices.Contains(change.Biased, e.Key) || switchesOffFlagOf(e, change) {
+			if err := w.recordLostEdit(ctx, e.Key, change); err != nil {
 				return err
 			}
 		}
@@ -44,29 +45,54 @@ func (w lateWriter) RecordBias(ctx context.Context, change late.Change) error {
 	return nil
 }
 
-// recordLostEdit stores the biasing fields of a change for the run of e, which is the experiment at the time of the change.
-func (w lateWriter) recordLostEdit(ctx context.Context, e experiment.Experiment, change late.Change) error {
-	fields := []string{exclusionsField}
-	if change.Kind == late.KindExperiment {
-		var lost experiment.Experiment
-		if err := decodeDefinition(change.Definition, nil, &lost); err != nil {
-			return err
-		}
-		// The other biasing edits affect only the analysis or later enrollments, and the recovery leaves those enrollments out.
-		fields, lost.Run = nil, e.Run
-		for _, c := range experiment.Biased(experiment.Changes(&e, &lost, experiment.AnyUnits)) {
-			if strings.HasSuffix(c.Field, ".values") {
-				fields = append(fields, c.Field)
-			}
-		}
+// switchesOffFlagOf reports whether the change is a switched-off version of a flag that e sets.
+func switchesOffFlagOf(e experiment.Experiment, change late.Change) bool {
+	var f experiment.FeatureFlag
+	setsFlag := func(t experiment.Treatment) bool { return t.Values[change.Key] != experiment.Value{} }
+	return change.Kind == experiment.TargetFlag && slices.ContainsFunc(e.Treatments, setsFlag) && json.Unmarshal(change.Definition, &f) == nil && f.SwitchedOff
+}
+
+// recordLostEdit stores the biasing fields of a change for the run that an experiment had at the time of the change.
+func (w lateWriter) recordLostEdit(ctx context.Context, key string, change late.Change) error {
+	versions, err := w.Versions(ctx, key)
+	versions = slices.DeleteFunc(versions, func(v experiment.Version) bool { return v.UpdatedAt.After(change.At) })
+	if err != nil || len(versions) == 0 || !versions[len(versions)-1].State.Live() {
+		return err
 	}
-	if len(fields) == 0 {
-		return nil
+	e := versions[len(versions)-1].Experiment
+	fields, err := listBiasingFields(e, change)
+	if err != nil || len(fields) == 0 {
+		return err
 	}
 	return pgtx.Write(ctx, w.db, func(ctx context.Context, tx pgx.Tx) error {
 		_, err := tx.Exec(ctx, recordLostEditSQL, e.Run.ID, change.Kind, change.Key, fields, change.Version, change.At, change.Author)
 		return err
 	})
+}
+
+// listBiasingFields returns the fields with which a change has treated the enrolled units of e differently. Other biasing edits affect
+// only the analysis or later enrollments, and the recovery leaves those enrollments out.
+func listBiasingFields(e experiment.Experiment, change late.Change) (fields []string, err error) {
+	hasLasted := change.LastEventAt.Sub(change.At).Seconds() > negligibleShare*change.At.Sub(e.Run.StartedAt).Seconds()
+	if slices.Contains(change.Biased, e.Key) {
+		fields = append(fields, exclusionsField)
+	}
+	if hasLasted && switchesOffFlagOf(e, change) {
+		fields = append(fields, "switched_off")
+	}
+	if change.Kind != late.KindExperiment {
+		return fields, nil
+	}
+	lost := experiment.Experiment{State: change.State, Run: e.Run}
+	if err := decodeDefinition(change.Definition, nil, &lost); err != nil {
+		return nil, err
+	}
+	for _, c := range experiment.Changes(&e, &lost, experiment.AnyUnits) {
+		if c.Effect == experiment.EffectUnits && hasLasted || strings.HasSuffix(c.Field, ".values") && lost.State.Live() {
+			fields = append(fields, c.Field)
+		}
+	}
+	return fields, nil
 }
 
 // addLostEdits adds to edits the lost changes that bias the current run of e.

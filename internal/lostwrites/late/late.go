@@ -37,6 +37,8 @@ type Change struct {
 	Definition []byte           // in its stored form
 
 	Biased []string // the experiments whose enrolled units the change has excluded or readmitted
+
+	LastEventAt time.Time // of the lost history; zero if that history has no events
 }
 
 // Exposure is an exposure in a known run.

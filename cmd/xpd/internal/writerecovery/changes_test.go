@@ -85,6 +85,12 @@ func offerDiscount(percent int64) experiment.Definition {
 	return d
 }
 
+func (s site) buyAfter(delay time.Duration) {
+	e := purchase("enrolled", "", 0, 100)
+	e.OccurredAt = time.Now().Add(delay)
+	s.record(e)
+}
+
 // The recovered events of the units that enrolled earlier show the effects of a lost change, so the run must list the change.
 func TestRecovery_keepsTheBiasOfLostChanges(t *testing.T) {
 	t.Parallel()
@@ -102,6 +108,21 @@ func TestRecovery_keepsTheBiasOfLostChanges(t *testing.T) {
 			revise(s, offerDiscount(99))
 			testkit.Must(s.StepExperiment(s.t.Context(), "button", experiment.Step{To: experiment.StateRunning, NewRun: true}, 0))(s.t)
 		}, "experiment button treatments.green.values;"},
+		"stop without later events": {stop, ""},
+		"stop with later events":    {func(s site) { stop(s); s.buyAfter(time.Minute) }, "experiment button state;"},
+		"stop of a long run": {func(s site) {
+			stop(s)
+			s.buyAfter(time.Minute)
+		}, ""},
+		"pause": {func(s site) {
+			testkit.Must(s.MoveExperiment(s.t.Context(), "button", experiment.StatePaused, 0))(s.t)
+			s.buyAfter(time.Minute)
+		}, ""},
+		"kill switch of a flag": {func(s site) {
+			testkit.Must(s.pool.Exec(s.t.Context(), `
+INSERT INTO target_version VALUES ('flag', 'discount', 1, '{"default": 0, "switched_off": true}', now(), '', '')`))(s.t)
+			s.buyAfter(time.Minute)
+		}, "flag discount switched_off;"},
 		"weights": {func(s site) {
 			d := offerDiscount(2)
 			d.Treatments[1].Weight = 3
@@ -119,6 +140,9 @@ SELECT 'discount', kind, key, version, '{}', '{button}', '', '', at FROM target_
 			shared := startExperiment(t)
 			revise(shared, offerDiscount(2))
 			shared.assign("enrolled")
+			if name == "stop of a long run" {
+				testkit.Must(shared.pool.Exec(t.Context(), `UPDATE run SET started_at = started_at - interval '1 day'`))(t)
+			}
 			lost, current, h := shared.fork()
 			c.change(lost)
 			for _, h.ID = range []string{"primary", "standby"} {
