@@ -85,9 +85,9 @@ func offerDiscount(percent int64) experiment.Definition {
 	return d
 }
 
-func (s site) buyAfter(delay time.Duration) {
+func (s site) buyAMinuteLater() {
 	e := purchase("enrolled", "", 0, 100)
-	e.OccurredAt = time.Now().Add(delay)
+	e.OccurredAt = time.Now().Add(time.Minute)
 	s.record(e)
 }
 
@@ -109,19 +109,19 @@ func TestRecovery_keepsTheBiasOfLostChanges(t *testing.T) {
 			testkit.Must(s.StepExperiment(s.t.Context(), "button", experiment.Step{To: experiment.StateRunning, NewRun: true}, 0))(s.t)
 		}, "experiment button treatments.green.values;"},
 		"stop without later events": {stop, ""},
-		"stop with later events":    {func(s site) { stop(s); s.buyAfter(time.Minute) }, "experiment button state;"},
+		"stop with later events":    {func(s site) { stop(s); s.buyAMinuteLater() }, "experiment button state;"},
 		"stop of a long run": {func(s site) {
 			stop(s)
-			s.buyAfter(time.Minute)
+			s.buyAMinuteLater()
 		}, ""},
 		"pause": {func(s site) {
 			testkit.Must(s.MoveExperiment(s.t.Context(), "button", experiment.StatePaused, 0))(s.t)
-			s.buyAfter(time.Minute)
+			s.buyAMinuteLater()
 		}, ""},
 		"kill switch of a flag": {func(s site) {
 			testkit.Must(s.pool.Exec(s.t.Context(), `
 INSERT INTO target_version VALUES ('flag', 'discount', 1, '{"default": 0, "switched_off": true}', now(), '', '')`))(s.t)
-			s.buyAfter(time.Minute)
+			s.buyAMinuteLater()
 		}, "flag discount switched_off;"},
 		"weights": {func(s site) {
 			d := offerDiscount(2)
