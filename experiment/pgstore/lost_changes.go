@@ -84,6 +84,9 @@ func listBiasingFields(e experiment.Experiment, change late.Change) (fields []st
 		return fields, nil
 	}
 	lost := experiment.Experiment{State: change.State, Run: e.Run}
+	if change.RunStartedAt.After(e.Run.StartedAt) {
+		lost.Run = &experiment.Run{No: e.Run.No + 1}
+	}
 	if err := decodeDefinition(change.Definition, nil, &lost); err != nil {
 		return nil, err
 	}

@@ -38,7 +38,8 @@ type Change struct {
 
 	Biased []string // the experiments whose enrolled units the change has excluded or readmitted
 
-	LastEventAt time.Time // of the lost history; zero if that history has no events
+	RunStartedAt time.Time // of an experiment's run; zero for a draft
+	LastEventAt  time.Time // of the lost history; zero if that history has no events
 }
 
 // Exposure is an exposure in a known run.

@@ -114,6 +114,10 @@ func TestRecovery_keepsTheBiasOfLostChanges(t *testing.T) {
 			stop(s)
 			s.buyAMinuteLater()
 		}, ""},
+		"new run": {func(s site) {
+			testkit.Must(s.StepExperiment(s.t.Context(), "button", experiment.Step{NewRun: true}, 0))(s.t)
+			s.buyAMinuteLater()
+		}, "experiment button run;"},
 		"pause": {func(s site) {
 			testkit.Must(s.MoveExperiment(s.t.Context(), "button", experiment.StatePaused, 0))(s.t)
 			s.buyAMinuteLater()

@@ -50,7 +50,9 @@ UNION ALL SELECT w.xmin, unit_key, at, 'tester', x.key, NULL, NULL, NULL, treatm
 const extractChangesSQL = `
 SELECT u.key, NULL, w.at, jsonb_strip_nulls(to_jsonb(w) - '{xmin,unit_key,definition}'::text[] || jsonb_build_object(` + unitSQL + `, 'biased_experiments', (
 		SELECT jsonb_agg(DISTINCT biased) FROM flag_impact i, unnest(i.biases) biased
-		WHERE i.biases <> '{}' AND (i.kind, i.key, i.version) = (w.object, w.key, w.version))))
+		WHERE i.biases <> '{}' AND (i.kind, i.key, i.version) = (w.object, w.key, w.version)
+	), 'run_started_at', (
+		SELECT max(r.started_at) FROM run r JOIN experiment x ON x.id = r.experiment_id WHERE w.object = 'experiment' AND x.key = w.key AND r.started_at <= w.at)))
 	|| CASE WHEN w.definition IS NULL THEN '{}' ELSE jsonb_build_object('definition', w.definition) END
 FROM (` + changesSQL + `) w LEFT JOIN unit u ON u.key = w.unit_key
 WHERE lost(w) AND (w.unit_key IS NULL OR u.key IS NOT NULL) ORDER BY w.at`
