@@ -133,9 +133,34 @@ func (r *Reporter) listPathEdits(ctx context.Context, path []experiment.Domain, 
 		if err != nil {
 			return nil, err
 		}
-		edits = append(edits, own...)
+		lost, err := r.listLostHoldoutEdits(ctx, d.Key, span)
+		if err != nil {
+			return nil, err
+		}
+		edits = slices.Concat(edits, own, lost)
 	}
 	return edits, nil
+}
+
+// lostHoldoutHistory is an optional interface of Domains that returns the changes which a recovery of lost writes has left out.
+type lostHoldoutHistory interface {
+	ListLostHoldoutChanges(ctx context.Context, domain string, from, to time.Time) ([]experiment.TargetVersion, error)
+}
+
+func (r *Reporter) listLostHoldoutEdits(ctx context.Context, domain string, span eventsql.Span) (edits []Edit, err error) {
+	history, ok := r.o.Domains.(lostHoldoutHistory)
+	if !ok {
+		return nil, nil
+	}
+	versions, err := history.ListLostHoldoutChanges(ctx, domain, span.From, span.To)
+	for _, v := range versions {
+		edits = append(edits, Edit{
+			Version: v.Version, At: v.At, Author: v.Author, Field: domainField,
+			What: "a change of the domain " + domain + " on " + v.At.Format(time.DateOnly) + " was lost with a primary",
+			Why:  "the recovered events come from a time in which different units were held out, so start the time range after the loss",
+		})
+	}
+	return edits, err
 }
 
 // holdoutEdits returns the latest change of the holdout's membership, if it came after the start of span. A change

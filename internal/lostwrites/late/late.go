@@ -17,7 +17,7 @@ type Writer interface { //nolint:iface,interfacebloat // The store and the recov
 	WriteExposures(ctx context.Context, exposures []Exposure) error
 	WriteEvents(ctx context.Context, events []Event) error
 
-	// RecordBias marks the runs whose enrolled units a lost change has treated differently.
+	// RecordBias marks the runs and the holdouts whose units a lost change has treated differently.
 	RecordBias(ctx context.Context, change Change) error
 	// ListAffectedExperiments returns the keys of the experiments that a lost change of a domain or a segment has given another audience.
 	ListAffectedExperiments(ctx context.Context, change Change) ([]string, error)
@@ -34,6 +34,7 @@ type Change struct {
 	At         time.Time
 	Author     string
 	State      experiment.State // of an experiment
+	Layer      string           // of an experiment
 	Definition []byte           // in its stored form
 
 	Biased []string // the experiments whose enrolled units the change has excluded or readmitted

@@ -15,7 +15,7 @@ import (
 const (
 	lostVersionsSQL = `
 SELECT data ->> 'object', data ->> 'key', (data ->> 'version')::int8, at, coalesce(data ->> 'author', ''), coalesce(data ->> 'state', ''),
-	data -> 'definition', data -> 'biased_experiments', (data ->> 'run_started_at')::timestamptz,
+	coalesce(data ->> 'layer', ''), data -> 'definition', data -> 'biased_experiments', (data ->> 'run_started_at')::timestamptz,
 	(SELECT max(at) FROM lost_write WHERE recovery = $1 AND kind = 'event'), no
 FROM lost_write l WHERE ` + inBatchSQL + ` AND outcome = '` + wire.Definition + `' AND data ? 'definition' ORDER BY no`
 
@@ -43,7 +43,7 @@ func (b batch) readLostVersions(ctx context.Context) (versions []lostVersion, er
 	err = b.db.Read(ctx, func(ctx context.Context, c *pgx.Conn) (err error) {
 		rows, _ := c.Query(ctx, lostVersionsSQL, b.args()...) // CollectRows returns the error.
 		versions, err = pgx.CollectRows(rows, func(row pgx.CollectableRow) (v lostVersion, err error) {
-			err = row.Scan(&v.Kind, &v.Key, &v.Version, &v.At, &v.Author, &v.State, &v.Definition, &v.Biased,
+			err = row.Scan(&v.Kind, &v.Key, &v.Version, &v.At, &v.Author, &v.State, &v.Layer, &v.Definition, &v.Biased,
 				(*zeronull.Timestamptz)(&v.RunStartedAt), (*zeronull.Timestamptz)(&v.LastEventAt), &v.no)
 			return v, err
 		})

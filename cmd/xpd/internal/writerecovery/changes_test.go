@@ -8,7 +8,10 @@ import (
 	"time"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/pgtest"
 	"github.com/xpd-platform/xpd/internal/testkit"
+	"github.com/xpd-platform/xpd/report"
+	"github.com/xpd-platform/xpd/report/content"
 )
 
 func (s site) putSegment(g experiment.Segment) {
@@ -52,8 +55,13 @@ func TestRecovery_listsEnrollmentsAfterALostChangeOfTheAudience(t *testing.T) {
 		"description of a segment": {change: func(s site) {
 			s.putSegment(experiment.Segment{Key: "inner", Rule: `country == "DE"`, Description: "Germany"})
 		}},
-		"unused segment":          {change: func(s site) { s.putSegment(experiment.Segment{Key: "other", Rule: `country == "FR"`}) }},
-		"values of a domain":      {isLeftOut: true, change: putEveryone(experiment.Domain{Values: map[string]experiment.Value{"size": experiment.IntValue(2)}})},
+		"unused segment":     {change: func(s site) { s.putSegment(experiment.Segment{Key: "other", Rule: `country == "FR"`}) }},
+		"values of a domain": {change: putEveryone(experiment.Domain{Values: map[string]experiment.Value{"size": experiment.IntValue(2)}})},
+		"holdout of a domain": {isLeftOut: true, change: func(s site) {
+			for holdout := range 2 { // The holdout is removed again, because it could contain the unit.
+				putEveryone(experiment.Domain{Holdout: 1 - holdout})(s)
+			}
+		}},
 		"description of a domain": {change: putEveryone(experiment.Domain{Description: "All users"})},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -81,8 +89,13 @@ func TestRecovery_listsEnrollmentsAfterALostChangeOfTheAudience(t *testing.T) {
 func offerDiscount(percent int64) experiment.Definition {
 	d := splitButton(1)
 	d.Treatments[0].Values = map[string]experiment.Value{"discount": experiment.IntValue(0)}
-	d.Treatments[1].Values = map[string]experiment.Value{"discount": experiment.IntValue(percent)}
+	d.Treatments[1].Values = map[string]experiment.Value{"discount": experiment.IntValue(percent), "badge": experiment.IntValue(1)}
 	return d
+}
+
+func (s site) storeFlag(key string, isSwitchedOff bool) {
+	const sql = `INSERT INTO target_version VALUES ('flag', $1, 1, jsonb_build_object('default', 1, 'switched_off', $2::bool), now(), '', '')`
+	testkit.Must(s.pool.Exec(s.t.Context(), sql, key, isSwitchedOff))(s.t)
 }
 
 func (s site) buyAMinuteLater() {
@@ -122,11 +135,22 @@ func TestRecovery_keepsTheBiasOfLostChanges(t *testing.T) {
 			testkit.Must(s.MoveExperiment(s.t.Context(), "button", experiment.StatePaused, 0))(s.t)
 			s.buyAMinuteLater()
 		}, ""},
-		"kill switch of a flag": {func(s site) {
-			testkit.Must(s.pool.Exec(s.t.Context(), `
-INSERT INTO target_version VALUES ('flag', 'discount', 1, '{"default": 0, "switched_off": true}', now(), '', '')`))(s.t)
+		"kill switch of a flag":          {func(s site) { s.storeFlag("discount", true); s.buyAMinuteLater() }, "flag discount values.discount;"},
+		"flag that all treatments set":   {func(s site) { s.storeFlag("discount", false); s.buyAMinuteLater() }, ""},
+		"flag that the control inherits": {func(s site) { s.storeFlag("badge", false); s.buyAMinuteLater() }, "flag badge values.badge;"},
+		"defaults of a domain": {func(s site) {
+			values := map[string]experiment.Value{"badge": experiment.IntValue(1), "discount": experiment.IntValue(5), "theme": experiment.IntValue(1)}
+			testkit.Must(s.PutDomain(s.t.Context(), experiment.Domain{Key: experiment.EveryoneDomain, Values: values}, 0))(s.t)
 			s.buyAMinuteLater()
-		}, "flag discount switched_off;"},
+		}, "domain everyone values.badge;"},
+		"experiment in another layer": {func(s site) {
+			d := offerDiscount(7)
+			d.Key, d.Layer = "sale", "cart"
+			testkit.Must(s.CreateLayer(s.t.Context(), experiment.Layer{Key: d.Layer, UnitType: "user"}))(s.t)
+			testkit.Must(s.CreateExperiment(s.t.Context(), d))(s.t)
+			testkit.Must(s.MoveExperiment(s.t.Context(), d.Key, experiment.StateRunning, 0))(s.t)
+			s.buyAMinuteLater()
+		}, "experiment sale values.badge;experiment sale values.discount;"},
 		"weights": {func(s site) {
 			d := offerDiscount(2)
 			d.Treatments[1].Weight = 3
@@ -161,5 +185,26 @@ SELECT 'discount', kind, key, version, '{}', '{button}', '', '', at FROM target_
 				t.Errorf("the biasing edits are %q, want %q", got.String(), c.want)
 			}
 		})
+	}
+}
+
+// The report of a holdout applies the current holdout to its whole period, which is wrong for the events after a lost change.
+func TestRecovery_marksTheHoldoutReportAfterALostChange(t *testing.T) {
+	t.Parallel()
+	ctx, shared := t.Context(), startExperiment(t)
+	domain := experiment.Domain{Key: experiment.EveryoneDomain, Holdout: 5000}
+	testkit.Must(shared.PutDomain(ctx, domain, 0))(t)
+	lost, current, h := shared.fork()
+	domain.Holdout = 500
+	testkit.Must(lost.PutDomain(ctx, domain, 0))(t)
+	lost.buyAMinuteLater()
+	current.recoverFrom(lost.save(h), rand.New(rand.NewPCG(1, 2)))
+	later := func() time.Time { return time.Now().AddDate(0, 0, 4) }
+	reporter := testkit.Must(report.New(report.Options{DB: pgtest.DB{Pool: current.pool}, Experiments: current, Past: current, Domains: current, Now: later}))(t)
+	for from, want := range map[string]int{"": 1, time.Now().UTC().AddDate(0, 0, 2).Format(time.DateOnly): 0} {
+		edits := testkit.Must(reporter.Holdout(ctx, content.HoldoutQuery{Domain: domain.Key, From: from}))(t).Edits
+		if len(edits) != want || want > 0 && !strings.Contains(edits[0].What, "was lost") {
+			t.Errorf("from %q, the holdout's edits are %+v, want %d lost change", from, edits, want)
+		}
 	}
 }

@@ -19,9 +19,10 @@ import (
 // unitSQL describes the unit u, and is null for an erased user.
 const unitSQL = `'unit', (SELECT jsonb_build_object('type', u.type, 'id', u.id) WHERE u.key IS NOT NULL)`
 
-// versionHashSQL identifies how the version v of an experiment treats units. A pause, or an edit that affects only the analysis, keeps the hash.
+// versionHashSQL identifies how the version v of an experiment treats units. A pause, a change of the schedule or of the limit, and an edit
+// that affects only the analysis keep the hash.
 const versionHashSQL = `md5((v.definition - '{form,name,description,owner,tags,metrics,aa,fixed_horizon,planned_units,expected_units,follow_up_hours,` +
-	`significance_level,skip_variance_reduction,keep_attributes}'::text[])::text)`
+	`significance_level,skip_variance_reduction,keep_attributes,start,end,max_units,accepted_bias,hold}'::text[])::text)`
 
 // runSQL describes the run r of the experiment x, and the optional assignment a with its version v and its treatment t.
 const (
@@ -52,7 +53,8 @@ SELECT u.key, NULL, w.at, jsonb_strip_nulls(to_jsonb(w) - '{xmin,unit_key,defini
 		SELECT jsonb_agg(DISTINCT biased) FROM flag_impact i, unnest(i.biases) biased
 		WHERE i.biases <> '{}' AND (i.kind, i.key, i.version) = (w.object, w.key, w.version)
 	), 'run_started_at', (
-		SELECT max(r.started_at) FROM run r JOIN experiment x ON x.id = r.experiment_id WHERE w.object = 'experiment' AND x.key = w.key AND r.started_at <= w.at)))
+		SELECT max(r.started_at) FROM run r JOIN experiment x ON x.id = r.experiment_id WHERE w.object = 'experiment' AND x.key = w.key AND r.started_at <= w.at
+	), 'layer', (SELECT l.key FROM layer l JOIN experiment x ON x.layer_id = l.id WHERE w.object = 'experiment' AND x.key = w.key)))
 	|| CASE WHEN w.definition IS NULL THEN '{}' ELSE jsonb_build_object('definition', w.definition) END
 FROM (` + changesSQL + `) w LEFT JOIN unit u ON u.key = w.unit_key
 WHERE lost(w) AND (w.unit_key IS NULL OR u.key IS NOT NULL) ORDER BY w.at`

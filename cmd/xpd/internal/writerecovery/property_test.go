@@ -100,7 +100,7 @@ func mergeLogs(lost, current userLog) (want userLog, isConflicting bool) {
 		}
 	}
 	if lost.treatment == "" || lost.isUnknown {
-		return want, false
+		return want, lost.isUnknown
 	}
 	if want.treatment != "" && want.treatment != lost.treatment {
 		return want, true

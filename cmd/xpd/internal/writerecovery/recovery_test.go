@@ -191,7 +191,7 @@ func TestRecovery_storesAssignmentsAfterHarmlessChanges(t *testing.T) {
 	t.Parallel()
 	ctx, described := t.Context(), splitButton(1)
 	lost, current, h := startExperiment(t).fork()
-	described.Description = "Green sells."
+	described.Description, described.MaxUnits, described.End = "Green sells.", 20_000, new(time.Now().Add(time.Hour))
 	testkit.Must(lost.MoveExperiment(ctx, "button", experiment.StatePaused, 0))(t)
 	testkit.Must(lost.MoveExperiment(ctx, "button", experiment.StateRunning, 0))(t)
 	testkit.Must(lost.ReviseExperiment(ctx, described, 0))(t)
@@ -200,6 +200,8 @@ func TestRecovery_storesAssignmentsAfterHarmlessChanges(t *testing.T) {
 	lost.assign("listed")
 	current.expectRecovery(lost, h, "change lost_definition 4", "assignment recovered 1", "assignment lost_definition 1")
 	current.expect(`SELECT id || ' ' || version FROM assignment JOIN unit ON key = unit_key`, "recovered 2")
+	current.assign("listed") // The unit may get another treatment than before the loss.
+	current.expect(`SELECT string_agg(id, ' ') FROM assignment_conflict JOIN unit ON key = unit_key`, "listed")
 }
 
 // Both histories start a second run, and the two runs get the same number.

@@ -14,6 +14,7 @@ import (
 	"github.com/xpd-platform/xpd/internal/eventfields"
 	"github.com/xpd-platform/xpd/internal/inputs"
 	"github.com/xpd-platform/xpd/internal/lostwrites/late"
+	"github.com/xpd-platform/xpd/internal/lostwrites/wire"
 	"github.com/xpd-platform/xpd/internal/ordertable"
 )
 
@@ -75,7 +76,18 @@ func scanAssignment(row pgx.CollectableRow) (a lostAssignment, err error) {
 	return a, err
 }
 
+// excludeLeftOutUnitsSQL excludes from a run's reports the units whose assignments are left out with a lost definition. Such a unit may get
+// another treatment at any later time. Excluding only those that do would unbalance the groups. An import can be repeated instead.
+const excludeLeftOutUnitsSQL = `
+INSERT INTO assignment_conflict (run_id, unit_key)
+SELECT r.id, l.unit_key FROM lost_write l` + joinStoredRunSQL + `
+WHERE ` + inBatchSQL + ` AND l.outcome = '` + wire.Definition + `' AND r.id IS NOT NULL AND l.unit_key IS NOT NULL AND NOT (l.data ->> 'is_imported')::bool
+ORDER BY 1, 2 ON CONFLICT DO NOTHING`
+
 func (b batch) storeAssignments(ctx context.Context) error {
+	if err := b.writeBetweenErasures(ctx, excludeLeftOutUnitsSQL); err != nil {
+		return err
+	}
 	rows, err := readPending(ctx, b, assignmentColumnsSQL, scanAssignment)
 	if err != nil {
 		return err
@@ -99,14 +111,19 @@ func (b batch) storeAssignments(ctx context.Context) error {
 
 // storeConflicts excludes the units from reports that the lost history had excluded, such as testers.
 func (b batch) storeConflicts(ctx context.Context) error {
+	return b.writeBetweenErasures(ctx, `
+INSERT INTO assignment_conflict (run_id, unit_key, overridden, imported_at)
+SELECT r.id, l.unit_key, (l.data ->> 'overridden')::bool, (l.data ->> 'imported_at')::timestamptz
+FROM lost_write l`+joinStoredRunSQL+` WHERE `+isPendingSQL+` AND l.unit_key IS NOT NULL ORDER BY 1, 2 ON CONFLICT DO NOTHING`)
+}
+
+// writeBetweenErasures runs a statement that copies unit keys from the batch's rows, so that no concurrent erasure misses the copies.
+func (b batch) writeBetweenErasures(ctx context.Context, sql string) error {
 	return b.write(ctx, func(ctx context.Context, tx pgx.Tx) error {
 		if _, err := tx.Exec(ctx, `SELECT pg_advisory_xact_lock_shared(`+dblock.Erasures+`)`); err != nil {
 			return err
 		}
-		_, err := tx.Exec(ctx, `
-INSERT INTO assignment_conflict (run_id, unit_key, overridden, imported_at)
-SELECT r.id, l.unit_key, (l.data ->> 'overridden')::bool, (l.data ->> 'imported_at')::timestamptz
-FROM lost_write l`+joinStoredRunSQL+` WHERE `+isPendingSQL+` AND l.unit_key IS NOT NULL ORDER BY 1, 2 ON CONFLICT DO NOTHING`, b.args()...)
+		_, err := tx.Exec(ctx, sql, b.args()...)
 		return err
 	})
 }
