@@ -133,6 +133,12 @@ LEFT JOIN LATERAL (SELECT id, unit_key, type, sender, created_at, received_at, p
 
 	isVersionSQL = `(num_nonnulls(e.valid_from, e.valid_until) > 0 OR e.type = '` + ordertable.MovedType + `')`
 
+	// revisesStoredOrderSQL is true for a file's total of an order that the cluster has from a file or a table. The last load decides such
+	// a total, and a load on the new primary that has changed nothing leaves no trace. The subquery has its own table e.
+	revisesStoredOrderSQL = `s.id IS NULL AND ` + isDerivedTotalSQL + ` AND EXISTS (
+		SELECT FROM event e WHERE e.order_id = l.data ->> 'order_id' AND ` + isDerivedTotalSQL + ` OFFSET 0)`
+	isDerivedTotalSQL = `e.order_id IS NOT NULL AND ` + ordertable.IndexedSQL + ` AND e.type = 'purchase' AND e.items_total >= 0`
+
 	// wasSentAgainSQL is true if the stored event has no creation stamp, and so is dated by a later arrival than the lost event.
 	wasSentAgainSQL = `s.sender = e.sender AND s.created_at IS NULL AND s.received_at > e.received_at`
 
@@ -147,7 +153,7 @@ LEFT JOIN LATERAL (SELECT id, unit_key, type, sender, created_at, received_at, p
 		OR e.is_from_sql OR ` + isVersionSQL + ` OR ` + isErasedSQL + `
 	)` + thenPresent + whenErasedSQL + `
 	WHEN e.is_from_sql THEN '` + wire.FromSQL + `'
-	WHEN ` + isVersionSQL + ` THEN '` + wire.Order + `'
+	WHEN ` + isVersionSQL + ` OR ` + revisesStoredOrderSQL + ` THEN '` + wire.Order + `'
 	WHEN to_char(e.occurred_at AT TIME ZONE 'UTC', 'YYYY-MM') IN (SELECT month FROM incomplete_month) THEN '` + wire.Removed + `'` + elsePending
 
 	checkEventSQL = `CASE WHEN s.id IS NOT NULL` + thenRecovered + ` ELSE '` + wire.Erased + `' END`

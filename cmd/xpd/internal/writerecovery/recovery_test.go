@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
 
 	"github.com/xpd-platform/xpd/experiment"
@@ -319,4 +320,26 @@ func TestRecovery_repeatsChangesOfStoredEvents(t *testing.T) {
 	current.expectRecovery(lost, h, "event recovered 2")
 	current.expect(`SELECT string_agg(concat(type, properties), ' ' ORDER BY properties) FROM event`, `purchase{"plan": "pro", "device": "phone"} (purchase)`)
 	current.expect(`SELECT count(*) FROM input_change WHERE kind = 'retractions'`, "1")
+}
+
+// Among files without times of change, the last load decides. A load that changes nothing leaves no trace, so the recovery cannot
+// know whether the new primary has since confirmed the stored total.
+func TestRecovery_listsFileTotalsOfStoredOrders(t *testing.T) {
+	t.Parallel()
+	shared, placedAt := startExperiment(t), time.Now().Add(-time.Hour)
+	load := func(s site, id, order string, total int64) {
+		e := purchase(id, order, 0, total)
+		e.ID, e.OccurredAt = experiment.EventID(uuid.NewSHA1(uuid.Nil, fmt.Append(nil, id, order, total))), placedAt
+		testkit.Must(s.ImportEvents(t.Context(), []experiment.Event{e}))(t)
+	}
+	load(shared, "ann", "A", 1000)
+	lost, current, h := shared.fork()
+	load(lost, "ann", "A", 100000)
+	load(lost, "bob", "B", 500)
+	load(lost, "cem", "C", 300)
+	load(current, "ann", "A", 1000)
+	load(current, "eva", "B", 500)
+	current.expectRecovery(lost, h, "event recovered 1", "event order_version 2")
+	current.expect(`SELECT string_agg(concat_ws(' ', u.id, order_id, items_total), ', ' ORDER BY order_id) FROM event JOIN unit u ON key = unit_key`,
+		"ann A 1000, eva B 500, cem C 300")
 }
