@@ -91,11 +91,12 @@ FROM (
 	WHERE lost(w) AND NOT EXISTS (SELECT FROM exposure WHERE unit_key = w.unit_key AND run_id = w.run_id)
 ) w` + joinAssignmentSQL
 
-// extractEventsSQL also marks the refunds of orders that only lost SQL transactions have reported.
+// extractEventsSQL gives a refund the times of its order's totals, if only lost SQL transactions have reported the order.
 const extractEventsSQL = `
-SELECT u.key, NULL, least(w.occurred_at, w.created_at), to_jsonb(w) - 'unit_key' || jsonb_build_object(` + unitSQL + `, 'is_from_sql', w.is_from_sql OR (
-	SELECT bool_and(lost(o) AND (o.is_from_sql IS TRUE OR o.valid_from IS NOT NULL)) FROM event o
-	WHERE w.items_total < 0 AND o.unit_key = w.unit_key AND o.order_id = w.order_id AND o.items_total >= 0))
+SELECT u.key, NULL, least(w.occurred_at, w.created_at), to_jsonb(w) - 'unit_key' || jsonb_build_object(` + unitSQL + `, 'lost_order_times', (
+	SELECT jsonb_agg(DISTINCT o.occurred_at) FROM event o
+	WHERE w.items_total < 0 AND o.unit_key = w.unit_key AND o.order_id = w.order_id AND o.items_total >= 0
+	HAVING bool_and(lost(o) AND (o.is_from_sql IS TRUE OR o.valid_from IS NOT NULL))))
 FROM event w LEFT JOIN unit u ON u.key = w.unit_key
 WHERE lost(w)`
 

@@ -152,7 +152,7 @@ LEFT JOIN LATERAL (SELECT id, unit_key, type, sender, created_at, received_at, p
 		(s.sender > e.sender OR s.sender = e.sender AND s.created_at > e.created_at OR ` + wasSentAgainSQL + `) IS NOT TRUE
 		OR e.is_from_sql OR ` + isVersionSQL + ` OR ` + isErasedSQL + `
 	)` + thenPresent + whenErasedSQL + `
-	WHEN e.is_from_sql THEN '` + wire.FromSQL + `'
+	WHEN e.is_from_sql OR ` + refundsLostOrderSQL + ` AND NOT ` + hasOrderReturnedSQL + ` THEN '` + wire.FromSQL + `'
 	WHEN ` + isVersionSQL + ` OR ` + revisesStoredOrderSQL + ` THEN '` + wire.Order + `'
 	WHEN to_char(e.occurred_at AT TIME ZONE 'UTC', 'YYYY-MM') IN (SELECT month FROM incomplete_month) THEN '` + wire.Removed + `'` + elsePending
 

@@ -36,6 +36,8 @@ type processor struct {
 	writer   late.Writer
 	log      *slog.Logger
 	findings atomic.Pointer[[]finding.Finding]
+
+	requeuedAt time.Time // when requeueRefunds last read the waiting refunds
 }
 
 // NewTask returns the task that stores the uploaded rows, and deletes old recoveries.
@@ -63,7 +65,7 @@ func (p *processor) step(ctx context.Context) error {
 			return fmt.Errorf("recover the lost writes of %s: %w", r.Node, err)
 		}
 	}
-	return nil
+	return p.requeueRefunds(ctx, recoveries)
 }
 
 // process processes the remaining rows of a recovery.
