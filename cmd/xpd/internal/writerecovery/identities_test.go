@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/experiment/pgstore"
+	"github.com/xpd-platform/xpd/internal/pgtest"
 	"github.com/xpd-platform/xpd/internal/testkit"
 )
 
@@ -159,4 +161,22 @@ func TestRecovery_keepsExposureWhoseMergeIsLeftOut(t *testing.T) {
 	current.expectRecovery(lost, h, "merge new_account 8", "assignment recovered 8", "exposure recovered 8")
 	current.expect(`SELECT count(*) FROM exposure JOIN unit ON key = unit_key WHERE id LIKE 'device%' AND reported_key IS NULL`, "8")
 	current.expect(`SELECT count(*) FROM exposure`, "8")
+}
+
+// A restore returns rows whose users are in no other table. The ledger of erasures must find these users too.
+func TestRecovery_rowsThatAreLeftOutStayErasedAfterARestore(t *testing.T) {
+	t.Parallel()
+	ctx := t.Context()
+	lost, current, h := startExperiment(t).fork()
+	testkit.Must(lost.ReviseExperiment(ctx, splitButton(2), 0))(t)
+	lost.assign("enrolled")
+	testkit.NoError(t, lost.Alias(ctx, user("device"), user("42")))
+	current.expectRecovery(lost, h, "change lost_definition 1", "merge new_account 1", "assignment lost_definition 1")
+	for _, id := range []string{"enrolled", "42"} { // The other database stands for the history that the restore undoes.
+		testkit.Must(lost.ForgetUnit(ctx, user(id)))(t)
+	}
+	ledger := testkit.Must(pgstore.NewErasureLedger(pgtest.DB{Pool: lost.pool}).Read(ctx))(t)
+	testkit.NoError(t, pgstore.NewErasureLedger(pgtest.DB{Pool: current.pool}).Apply(ctx, ledger))
+	current.expect(`SELECT count(*) FROM lost_write WHERE data ?| '{unit,to}' OR unit_key IS NOT NULL`, "0")
+	current.expect(`SELECT count(*) FROM assignment_conflict WHERE erased_at(unit_key) > 'epoch'`, "0")
 }

@@ -64,7 +64,8 @@ const (
 SELECT key, at
 FROM (
 	SELECT key FROM unit UNION ALL SELECT unit_key FROM segment_unit UNION ALL SELECT unit_key FROM early_exposure
-	UNION ALL SELECT unnest(units) FROM change_request
+	UNION ALL SELECT unnest(units) FROM change_request UNION ALL SELECT unit_key FROM assignment_conflict
+	UNION ALL SELECT unnest(ARRAY[unit_key, other_key]) FROM lost_write WHERE unit_key IS NOT NULL
 ) stored
 JOIN unnest($2::bytea[], $3::timestamptz[]) AS e (hash, at) ON hash = erasure_hash($1, key)`
 
