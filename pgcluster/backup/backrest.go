@@ -108,7 +108,15 @@ func (b *backrest) Keep(ctx context.Context, repository int, path string) error 
 	if strings.HasSuffix(path, ".partial") {
 		return nil
 	}
-	err := b.runOn(ctx, repository, transferTimeout, "--no-archive-async", "archive-push", path)
+	push := func() error {
+		return b.runOn(ctx, repository, transferTimeout, "--no-archive-async", "archive-push", path)
+	}
+	err := push()
+	// The archiver and a backup can push a new history file at the same time. Both use the same temporary name in the repository, so
+	// one of them fails to rename the file. The next attempt finds the archived copy.
+	if err != nil && strings.Contains(err.Error(), "[FileMoveError]") {
+		err = push()
+	}
 	if exitCode(err) == exitDuplicate {
 		return nil // a standby's copy of the same WAL was archived first
 	}
