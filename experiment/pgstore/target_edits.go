@@ -74,7 +74,7 @@ func selectBiasingEdits(e experiment.Experiment, rows []targetRow) (edits []expe
 	return edits, err
 }
 
-// readTargets returns the definitions that Definitions.Asked needs.
+// readTargets returns all layers, domains and segments, from which Definitions.Asked finds an experiment's dependencies.
 func (s *Store) readTargets(ctx context.Context, c *pgx.Conn) (d experiment.Definitions, err error) {
 	d.Compile = s.compiler.rule
 	if d.Layers, err = readLayers(ctx, c); err != nil {

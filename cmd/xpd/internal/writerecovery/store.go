@@ -77,7 +77,8 @@ func scanAssignment(row pgx.CollectableRow) (a lostAssignment, err error) {
 }
 
 // excludeLeftOutUnitsSQL excludes from a run's reports the units whose assignments are left out with a lost definition. Such a unit may get
-// another treatment at any later time. Excluding only those that do would unbalance the groups. An import can be repeated instead.
+// another treatment at any later time. Excluding only the units with a second treatment would cause a sample ratio mismatch. Imported
+// units are not excluded, because the user can repeat the import.
 const excludeLeftOutUnitsSQL = `
 INSERT INTO assignment_conflict (run_id, unit_key)
 SELECT r.id, l.unit_key FROM lost_write l` + joinStoredRunSQL + `
