@@ -84,11 +84,15 @@ func (r *reading) buildHoldout(ctx context.Context, q content.HoldoutQuery, doma
 		e.State, e.Run.StoppedAt, out.StoppedAt = experiment.StateStopped, span.To, &span.To
 	}
 	out.State = e.State
-	edits, err := r.listPathEdits(ctx, path, span)
+	lost, err := r.listLostChanges(ctx, span)
 	if err != nil {
 		return Report{}, err
 	}
-	if out.Interference, err = r.listShipments(ctx, domains, path, out); err != nil {
+	edits, err := r.listPathEdits(ctx, path, span, lost)
+	if err != nil {
+		return Report{}, err
+	}
+	if out.Interference, err = r.listShipments(ctx, domains, path, out, lost); err != nil {
 		return Report{}, err
 	}
 	blank := out
@@ -127,40 +131,42 @@ type domainHistory interface {
 }
 
 // listPathEdits returns holdoutEdits for the first domain in path and for its ancestors, which decide which units reach that domain.
-func (r *Reporter) listPathEdits(ctx context.Context, path []experiment.Domain, span eventsql.Span) (edits []Edit, err error) {
+func (r *Reporter) listPathEdits(ctx context.Context, path []experiment.Domain, span eventsql.Span, lost []experiment.TargetVersion) (edits []Edit, err error) {
 	for i, d := range path {
 		own, err := r.holdoutEdits(ctx, d, span, i > 0)
 		if err != nil {
 			return nil, err
 		}
-		lost, err := r.listLostHoldoutEdits(ctx, d.Key, span)
-		if err != nil {
-			return nil, err
-		}
-		edits = slices.Concat(edits, own, lost)
+		edits = slices.Concat(edits, own, listLostHoldoutEdits(d.Key, lost))
 	}
 	return edits, nil
 }
 
 // lostHoldoutHistory is an optional interface of Domains that returns the changes which a recovery of lost writes has left out.
 type lostHoldoutHistory interface {
-	ListLostHoldoutChanges(ctx context.Context, domain string, from, to time.Time) ([]experiment.TargetVersion, error)
+	ListLostHoldoutChanges(ctx context.Context, from, to time.Time) ([]experiment.TargetVersion, error)
 }
 
-func (r *Reporter) listLostHoldoutEdits(ctx context.Context, domain string, span eventsql.Span) (edits []Edit, err error) {
+func (r *Reporter) listLostChanges(ctx context.Context, span eventsql.Span) ([]experiment.TargetVersion, error) {
 	history, ok := r.o.Domains.(lostHoldoutHistory)
 	if !ok {
 		return nil, nil
 	}
-	versions, err := history.ListLostHoldoutChanges(ctx, domain, span.From, span.To)
-	for _, v := range versions {
+	return history.ListLostHoldoutChanges(ctx, span.From, span.To)
+}
+
+func listLostHoldoutEdits(domain string, lost []experiment.TargetVersion) (edits []Edit) {
+	for _, v := range lost {
+		if v.Kind != experiment.TargetDomain || v.Key != domain {
+			continue
+		}
 		edits = append(edits, Edit{
 			Version: v.Version, At: v.At, Author: v.Author, Field: domainField,
 			What: "a change of the domain " + domain + " on " + v.At.Format(time.DateOnly) + " was lost with a primary",
 			Why:  "the recovered events come from a time in which different units were held out, so start the time range after the loss",
 		})
 	}
-	return edits, err
+	return edits
 }
 
 // holdoutEdits returns the latest change of the holdout's membership, if it came after the start of span. A change

@@ -96,8 +96,11 @@ func readHistory(ctx context.Context, store definitionStore, e experiment.Experi
 	return h, err
 }
 
-// listShipments returns the experiments that began to ship a treatment to a holdout during the time of its report. path starts with the holdout's domain.
-func (r *Reporter) listShipments(ctx context.Context, domains, path []experiment.Domain, out Report) (found []content.Interference, err error) {
+// listShipments returns the experiments that began to ship a treatment to a holdout during the time of its report. path starts with the
+// holdout's domain, and lost has the changes that were lost with a primary.
+func (r *Reporter) listShipments(
+	ctx context.Context, domains, path []experiment.Domain, out Report, lost []experiment.TargetVersion,
+) (found []content.Interference, err error) {
 	store, ok := r.o.Past.(definitionStore)
 	if !ok || path[0].Withhold {
 		return nil, nil
@@ -107,19 +110,38 @@ func (r *Reporter) listShipments(ctx context.Context, domains, path []experiment
 		return nil, err
 	}
 	layers, err := store.Layers(ctx)
-	covered := subtreeKeys(path[0].Key, domains)
-	for _, e := range experiments {
+	shippedAt, covered := findShipTimes(experiments, out, lost), subtreeKeys(path[0].Key, domains)
+	for _, e := range experiments { // An experiment that was lost entirely has no known layer, and stays listed.
 		isCovered := slices.ContainsFunc(layers, func(l experiment.Layer) bool {
 			return l.Key == e.Layer && slices.Contains(covered, cmp.Or(l.Domain, experiment.EveryoneDomain))
 		})
+		if !isCovered {
+			delete(shippedAt, e.Key)
+		}
+	}
+	for key, at := range shippedAt {
+		found = append(found, content.Interference{Kind: content.ShippedToHoldout, Key: key, At: at.UTC()})
+	}
+	slices.SortFunc(found, func(a, b content.Interference) int { return cmp.Or(a.At.Compare(b.At), cmp.Compare(a.Key, b.Key)) })
+	return found, err
+}
+
+// findShipTimes returns, by the experiment's key, when a treatment other than the control was first shipped during the time of out.
+func findShipTimes(experiments []experiment.Experiment, out Report, lost []experiment.TargetVersion) map[string]time.Time {
+	shippedAt := map[string]time.Time{}
+	for _, e := range experiments {
 		isControl := slices.ContainsFunc(e.Treatments, func(t experiment.Treatment) bool { return t.Control && t.Key == e.Outcome.Ship })
-		if e.Outcome.Ship == "" || e.Run == nil || !isCovered || isControl {
+		if e.Outcome.Ship == "" || e.Run == nil || isControl {
 			continue
 		}
 		if at := e.Run.StoppedAt; at.After(out.StartedAt) && at.Before(*cmp.Or(out.StoppedAt, &out.GeneratedAt)) {
-			found = append(found, content.Interference{Kind: content.ShippedToHoldout, Key: e.Key, At: at.UTC()})
+			shippedAt[e.Key] = at
 		}
 	}
-	slices.SortStableFunc(found, func(a, b content.Interference) int { return a.At.Compare(b.At) })
-	return found, err
+	for _, v := range lost {
+		if at, isKnown := shippedAt[v.Key]; v.Kind != experiment.TargetDomain && (!isKnown || v.At.Before(at)) {
+			shippedAt[v.Key] = v.At
+		}
+	}
+	return shippedAt
 }

@@ -23,7 +23,7 @@ INSERT INTO lost_edit AS stored (run_id, kind, key, field, version, at, until, a
 SELECT DISTINCT $1::int4, $2::text, $3::text, unnest($4::text[]), $5::int8, $6::timestamptz, greatest($6, $7::timestamptz), $8::text
 ON CONFLICT (run_id, kind, key, field) DO UPDATE SET at = least(stored.at, excluded.at), until = greatest(stored.until, excluded.until)`
 
-	// holdoutRunID stands for the holdouts of a domain and its descendants in the table lost_edit.
+	// holdoutRunID stands for all holdouts in the table lost_edit.
 	holdoutRunID int32 = 0
 
 	lostEditReason = "the change was lost with a primary, but the recovered events include its effects: start a new run"
@@ -40,7 +40,7 @@ type lostChange struct {
 	version    experiment.Experiment // set for a change of an experiment
 	defaults   []string              // the parameters that got another value in a flag or a domain
 	overridden []string              // the parameters of a flag's kill switch, or of an experiment that has started
-	membership []string              // the fields of a domain that have changed who is held out
+	holdouts   []string              // the fields that have changed who is held out, or what the held-out units get
 }
 
 func (w lateWriter) RecordBias(ctx context.Context, change late.Change) error {
@@ -64,7 +64,7 @@ func (w lateWriter) RecordBias(ctx context.Context, change late.Change) error {
 			return err
 		}
 	}
-	return w.recordLostEdit(ctx, holdoutRunID, change, c.membership)
+	return w.recordLostEdit(ctx, holdoutRunID, change, c.holdouts)
 }
 
 // findVersionAt returns an experiment as it was at a time, or the zero value if the experiment did not exist.
@@ -86,9 +86,8 @@ func (w lateWriter) findEffects(ctx context.Context, c *lostChange) error {
 	if c.Kind == late.KindExperiment {
 		c.version.State = c.State
 		then, err := w.findVersionAt(ctx, c.Key, c.At)
-		if err = errors.Join(err, decodeDefinition(c.Definition, nil, &c.version)); c.State.Live() && !then.State.Live() {
-			c.overridden = c.version.ListFlagNames()
-		}
+		err = errors.Join(err, decodeDefinition(c.Definition, nil, &c.version))
+		c.addExperimentEffects(then, c.version)
 		return err
 	}
 	versions, err := w.readVersionsSince(ctx, c.Change)
@@ -108,6 +107,16 @@ func (w lateWriter) findEffects(ctx context.Context, c *lostChange) error {
 	return errors.Join(storedErr, err)
 }
 
+func (c *lostChange) addExperimentEffects(old, next experiment.Experiment) {
+	if next.State.Live() && !old.State.Live() {
+		c.overridden = next.ListFlagNames()
+	}
+	isShipped := func(t experiment.Treatment) bool { return t.Key == next.Outcome.Ship && !t.Control }
+	if next.Outcome.Ship != old.Outcome.Ship && slices.ContainsFunc(next.Treatments, isShipped) && c.LastEventAt.After(c.At) {
+		c.holdouts = []string{"ship"}
+	}
+}
+
 func (c *lostChange) addFlagEffects(old, next experiment.FeatureFlag) {
 	if next.SwitchedOff != old.SwitchedOff {
 		c.overridden = []string{c.Key}
@@ -125,7 +134,7 @@ func (c *lostChange) addDomainEffects(old, next experiment.Domain) {
 		}
 	}
 	if !admitsSameUnits(old, next) || old.Withhold != next.Withhold {
-		c.membership = []string{"holdout"}
+		c.holdouts = []string{"holdout"}
 	}
 }
 
@@ -186,10 +195,10 @@ func (w lateWriter) recordLostEdit(ctx context.Context, runID int32, c late.Chan
 	})
 }
 
-// ListLostHoldoutChanges returns the changes of a domain's holdout or traffic that were lost with a primary, if their recovered events
-// overlap a period.
-func (s *Store) ListLostHoldoutChanges(ctx context.Context, domain string, from, to time.Time) ([]experiment.TargetVersion, error) {
-	return s.readLostEdits(ctx, `run_id = $1 AND key = $2 AND until > $3 AND at < $4`, holdoutRunID, domain, from, to)
+// ListLostHoldoutChanges returns the changes that were lost with a primary and can affect a holdout, if their recovered events overlap a
+// period. A change of a domain has altered its holdout or its traffic, and any other change is the ship of an experiment's treatment.
+func (s *Store) ListLostHoldoutChanges(ctx context.Context, from, to time.Time) ([]experiment.TargetVersion, error) {
+	return s.readLostEdits(ctx, `run_id = $1 AND until > $2 AND at < $3`, holdoutRunID, from, to)
 }
 
 // addLostEdits adds to edits the lost changes that bias the current run of e.

@@ -199,12 +199,61 @@ func TestRecovery_marksTheHoldoutReportAfterALostChange(t *testing.T) {
 	testkit.Must(lost.PutDomain(ctx, domain, 0))(t)
 	lost.buyAMinuteLater()
 	current.recoverFrom(lost.save(h), rand.New(rand.NewPCG(1, 2)))
-	later := func() time.Time { return time.Now().AddDate(0, 0, 4) }
-	reporter := testkit.Must(report.New(report.Options{DB: pgtest.DB{Pool: current.pool}, Experiments: current, Past: current, Domains: current, Now: later}))(t)
 	for from, want := range map[string]int{"": 1, time.Now().UTC().AddDate(0, 0, 2).Format(time.DateOnly): 0} {
-		edits := testkit.Must(reporter.Holdout(ctx, content.HoldoutQuery{Domain: domain.Key, From: from}))(t).Edits
+		edits := current.reportOnHoldout(content.HoldoutQuery{Domain: domain.Key, From: from}).Edits
 		if len(edits) != want || want > 0 && !strings.Contains(edits[0].What, "was lost") {
 			t.Errorf("from %q, the holdout's edits are %+v, want %d lost change", from, edits, want)
 		}
 	}
+}
+
+// The recovered events of a holdout include the effect of a treatment that only the lost history has shipped.
+func TestRecovery_marksTheHoldoutReportAfterALostShip(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		treatment            string
+		withhold, isRepeated bool
+		fromDay, want        int
+	}{
+		"ship":             {treatment: "green", want: 1},
+		"repeated ship":    {treatment: "green", isRepeated: true, want: 1},
+		"later time range": {treatment: "green", fromDay: 2},
+		"withheld":         {treatment: "green", withhold: true},
+		"control":          {treatment: splitButton(1).Treatments[0].Key},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			ctx, shared := t.Context(), startExperiment(t)
+			testkit.Must(shared.PutDomain(ctx, experiment.Domain{Key: experiment.EveryoneDomain, Holdout: 5000, Withhold: c.withhold}, 0))(t)
+			lost, current, h := shared.fork()
+			ship := experiment.Step{To: experiment.StateStopped, Outcome: experiment.Outcome{Ship: c.treatment}}
+			shipped := testkit.Must(lost.StepExperiment(ctx, "button", ship, 0))(t)
+			lost.buyAMinuteLater()
+			if c.isRepeated {
+				testkit.Must(current.StepExperiment(ctx, "button", ship, 0))(t)
+			}
+			current.recoverFrom(lost.save(h), rand.New(rand.NewPCG(1, 2)))
+			q := content.HoldoutQuery{Domain: experiment.EveryoneDomain}
+			if c.fromDay > 0 {
+				q.From = time.Now().UTC().AddDate(0, 0, c.fromDay).Format(time.DateOnly)
+			}
+			got := current.reportOnHoldout(q)
+			if len(got.Edits) > 0 || len(got.Interference) != c.want {
+				t.Fatalf("the report has the edits %+v and the interference %+v, want no edit and %d ship", got.Edits, got.Interference, c.want)
+			}
+			for _, i := range got.Interference {
+				if i.Kind != content.ShippedToHoldout || i.Key != "button" || !i.At.Equal(shipped.UpdatedAt) {
+					t.Errorf("the interference is %+v, want the ship of button at %v", i, shipped.UpdatedAt)
+				}
+			}
+		})
+	}
+}
+
+// reportOnHoldout returns the report of a holdout as of four days from now.
+func (s site) reportOnHoldout(q content.HoldoutQuery) report.Report {
+	s.t.Helper()
+	later := func() time.Time { return time.Now().AddDate(0, 0, 4) }
+	reporter := testkit.Must(report.New(report.Options{DB: pgtest.DB{Pool: s.pool}, Experiments: s, Past: s, Domains: s, Now: later}))(s.t)
+	return testkit.Must(reporter.Holdout(s.t.Context(), q))(s.t)
 }
