@@ -296,6 +296,10 @@ bench: deps build ## benchmark a whole cluster (docs/reference/benchmarks.md), t
 bench-scale: deps build ## measure latency and WAL on an empty and a large cluster, with background jobs; keeps the large cluster in DIR; options: ASSIGNMENTS=20000000 EACH=60s ROUNDS=3 DIR=/var/tmp/xpd-bench-scale ONLY=import|fill XPD=other-binary
 	@$(REACHABLE) XPD_BENCH=scale go test -count=1 -v -timeout 3h -run '^TestScale$$' ./simulation/speed
 
+.PHONY: bench-compare
+bench-compare: deps build ## compare latency and throughput with those of another xpd, in alternating bursts; options: XPD=other-binary ROUNDS=30 ONLY=returning
+	@$(REACHABLE) CGO_ENABLED=0 XPD_BENCH=compare XPD='$(abspath $(XPD))' go test -count=1 -v -timeout 1h -run '^TestBesideBaseline$$' ./simulation/speed
+
 .PHONY: bench-outage
 bench-outage: deps build ## measure requests before, while and after both standbys hang for a minute
 	@$(REACHABLE) XPD_BENCH=outage go test -count=1 -v -run '^TestOutage$$' ./simulation/speed
