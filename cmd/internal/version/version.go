@@ -5,6 +5,7 @@ import (
 	_ "embed"
 	"errors"
 	"fmt"
+	"regexp"
 	"runtime/debug"
 	"strings"
 
@@ -47,12 +48,16 @@ func Printed(err error) bool {
 	return ok
 }
 
-// describe formats the release number, commit and Go version of a build. A build outside a repository has no commit.
+// describe formats the release number, commit and Go version of a build. A build from a Git URL has the commit only in its module's
+// pseudo-version, and any other build outside a repository has no commit.
 func describe(release string, info *debug.BuildInfo) string {
 	if info == nil {
 		return release + ", commit unknown"
 	}
 	commit, modified := "unknown", ""
+	if match := regexp.MustCompile(`\d{14}-([0-9a-f]{12})$`).FindStringSubmatch(info.Main.Version); match != nil {
+		commit = match[1]
+	}
 	for _, s := range info.Settings {
 		switch {
 		case s.Key == "vcs.revision":

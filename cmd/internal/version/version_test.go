@@ -30,6 +30,8 @@ func TestDescribe(t *testing.T) {
 		{nil, "0.6, commit unknown"},
 		{&debug.BuildInfo{GoVersion: "go1.26.8"}, "0.6, commit unknown, go1.26.8"},
 		{&debug.BuildInfo{GoVersion: "go1.26.8", Main: debug.Module{Version: "(devel)"}}, "0.6, commit unknown, go1.26.8"},
+		{&debug.BuildInfo{GoVersion: "go1.26.8", Main: debug.Module{Version: "v0.0.0-20270103022125-1a2b3c4d5e6f"}}, "0.6, commit 1a2b3c4d5e6f, go1.26.8"},
+		{&debug.BuildInfo{GoVersion: "go1.26.8", Main: debug.Module{Version: "v0.6.1-0.20270103022125-1a2b3c4d5e6f"}}, "0.6, commit 1a2b3c4d5e6f, go1.26.8"},
 		{
 			&debug.BuildInfo{GoVersion: "go1.26.8", Main: debug.Module{Version: "v0.0.0-20270103022125-1a2b3c4d5e6f"}, Settings: []debug.BuildSetting{
 				{Key: "vcs.revision", Value: "1a2b3c4"}, {Key: "vcs.modified", Value: "false"},
