@@ -110,7 +110,10 @@ func (r *Reporter) listShipments(
 		return nil, err
 	}
 	layers, err := store.Layers(ctx)
-	shippedAt, covered := findShipTimes(experiments, out, lost), subtreeKeys(path[0].Key, domains)
+	if err != nil {
+		return nil, err
+	}
+	shippedAt, covered := findLostShipTimes(lost), subtreeKeys(path[0].Key, domains)
 	for _, e := range experiments { // An experiment that was lost entirely has no known layer, and stays listed.
 		isCovered := slices.ContainsFunc(layers, func(l experiment.Layer) bool {
 			return l.Key == e.Layer && slices.Contains(covered, cmp.Or(l.Domain, experiment.EveryoneDomain))
@@ -118,30 +121,55 @@ func (r *Reporter) listShipments(
 		if !isCovered {
 			delete(shippedAt, e.Key)
 		}
+		if !isCovered || e.Run == nil || !e.UpdatedAt.After(out.StartedAt) {
+			continue
+		}
+		versions, err := store.Versions(ctx, e.Key)
+		if err != nil {
+			return nil, err
+		}
+		if at, ok := findShipTime(versions, out); ok {
+			shippedAt.keepEarliest(e.Key, at)
+		}
 	}
 	for key, at := range shippedAt {
 		found = append(found, content.Interference{Kind: content.ShippedToHoldout, Key: key, At: at.UTC()})
 	}
 	slices.SortFunc(found, func(a, b content.Interference) int { return cmp.Or(a.At.Compare(b.At), cmp.Compare(a.Key, b.Key)) })
-	return found, err
+	return found, nil
 }
 
-// findShipTimes returns, by the experiment's key, when a treatment other than the control was first shipped during the time of out.
-func findShipTimes(experiments []experiment.Experiment, out Report, lost []experiment.TargetVersion) map[string]time.Time {
-	shippedAt := map[string]time.Time{}
-	for _, e := range experiments {
-		isControl := slices.ContainsFunc(e.Treatments, func(t experiment.Treatment) bool { return t.Control && t.Key == e.Outcome.Ship })
-		if e.Outcome.Ship == "" || e.Run == nil || isControl {
-			continue
-		}
-		if at := e.Run.StoppedAt; at.After(out.StartedAt) && at.Before(*cmp.Or(out.StoppedAt, &out.GeneratedAt)) {
-			shippedAt[e.Key] = at
-		}
+// shipTimes has the time of each experiment's first ship, by the experiment's key.
+type shipTimes map[string]time.Time
+
+func (s shipTimes) keepEarliest(key string, at time.Time) {
+	if known, ok := s[key]; !ok || at.Before(known) {
+		s[key] = at
 	}
+}
+
+func findLostShipTimes(lost []experiment.TargetVersion) shipTimes {
+	shippedAt := shipTimes{}
 	for _, v := range lost {
-		if at, isKnown := shippedAt[v.Key]; v.Kind != experiment.TargetDomain && (!isKnown || v.At.Before(at)) {
-			shippedAt[v.Key] = v.At
+		if v.Kind != experiment.TargetDomain {
+			shippedAt.keepEarliest(v.Key, v.At)
 		}
 	}
 	return shippedAt
+}
+
+// findShipTime returns when an experiment first began to ship a treatment other than the control during the time of out. The current
+// version does not show that time, because a ship can come long after the run's stop, and a later version can take the ship back.
+func findShipTime(versions []experiment.Version, out Report) (at time.Time, ok bool) {
+	previous, end := "", *cmp.Or(out.StoppedAt, &out.GeneratedAt)
+	for _, v := range versions {
+		isNew := slices.ContainsFunc(v.Treatments, func(t experiment.Treatment) bool {
+			return t.Key == v.Outcome.Ship && t.Key != previous && !t.Control
+		})
+		if isNew && v.UpdatedAt.After(out.StartedAt) && v.UpdatedAt.Before(end) {
+			return v.UpdatedAt, true
+		}
+		previous = v.Outcome.Ship
+	}
+	return time.Time{}, false
 }

@@ -139,3 +139,47 @@ func TestHoldout_warnsOfShippedTreatments(t *testing.T) {
 		}
 	}
 }
+
+// An experiment can ship long after its stop, and can take the treatment back, so only its versions show when a holdout got the treatment.
+func TestHoldout_findsEveryShipInItsTimeRange(t *testing.T) {
+	t.Parallel()
+	stop := func(o experiment.Outcome) experiment.Step {
+		return experiment.Step{To: experiment.StateStopped, Outcome: o}
+	}
+	keep, ship, control := stop(experiment.Outcome{Keep: true}), stop(experiment.Outcome{Ship: "b"}), stop(experiment.Outcome{Ship: "a"})
+	for name, c := range map[string]struct {
+		before, during, after []experiment.Step
+		isListed              bool
+	}{
+		"a ship after an earlier stop":       {before: []experiment.Step{keep}, during: []experiment.Step{ship}, isListed: true},
+		"a ship that replaces the control":   {before: []experiment.Step{control}, during: []experiment.Step{ship}, isListed: true},
+		"a ship that is taken back":          {during: []experiment.Step{ship, control}, isListed: true},
+		"a ship that is taken back later":    {during: []experiment.Step{ship}, after: []experiment.Step{control}, isListed: true},
+		"a stop that precedes a later ship":  {during: []experiment.Step{keep}, after: []experiment.Step{ship}},
+		"an earlier ship that is taken back": {before: []experiment.Step{ship}, during: []experiment.Step{control}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := newStory(t, nil)
+			testkit.Must(s.PutDomain(t.Context(), experiment.Domain{Key: experiment.EveryoneDomain, Holdout: 3000}, 0))(t)
+			s.startRival("winter")
+			takeSteps := func(steps []experiment.Step) (first time.Time) {
+				s.advanceClock(72 * time.Hour)
+				first = s.now()
+				for _, step := range steps {
+					testkit.Must(s.StepExperiment(t.Context(), "winter", step, 0))(t)
+					s.advanceClock(time.Hour)
+				}
+				return first
+			}
+			takeSteps(c.before)
+			at := takeSteps(c.during)
+			takeSteps(c.after)
+			q := content.HoldoutQuery{Domain: experiment.EveryoneDomain, From: at.AddDate(0, 0, -1).Format(time.DateOnly), To: at.AddDate(0, 0, 1).Format(time.DateOnly)}
+			found := testkit.Must(s.Holdout(t.Context(), q))(t).Interference
+			if c.isListed != (len(found) == 1) || c.isListed && found[0].At.Sub(at).Abs() > time.Minute {
+				t.Errorf("the report lists %+v; want the ship at %v: %t", found, at, c.isListed)
+			}
+		})
+	}
+}
