@@ -122,7 +122,8 @@ func (s *Session) Say(format string, args ...any) {
 }
 
 // Disturb injects a fault by running steps. It waits until the cluster has recovered and acknowledges new assignments,
-// and records the write pause.
+// and records the write pause. It also waits for the requests from the time of the fault, because a request that spans two
+// faults could outlast any client's timeout.
 func (s *Session) Disturb(ctx context.Context, name string, steps func(context.Context) error) error {
 	before, err := s.Cluster.Primary(ctx)
 	if err != nil {
@@ -152,6 +153,9 @@ func (s *Session) Disturb(ctx context.Context, name string, steps func(context.C
 	s.disturbances = append(s.disturbances, d)
 	s.Say("%s: writes paused %d ms, primary %s, recovered after %.1f s",
 		name, time.Duration(d.Pause).Milliseconds(), after, time.Duration(d.Healed).Seconds())
+	if err := s.AwaitAnswers(ctx, healed); err != nil {
+		return fmt.Errorf("%s: %w", name, err)
+	}
 	return nil
 }
 
