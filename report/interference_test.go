@@ -157,6 +157,7 @@ func TestHoldout_findsEveryShipInItsTimeRange(t *testing.T) {
 		"a ship that is taken back later":    {during: []experiment.Step{ship}, after: []experiment.Step{control}, isListed: true},
 		"a stop that precedes a later ship":  {during: []experiment.Step{keep}, after: []experiment.Step{ship}},
 		"an earlier ship that is taken back": {before: []experiment.Step{ship}, during: []experiment.Step{control}},
+		"an earlier ship that is narrowed":   {before: []experiment.Step{ship}, during: []experiment.Step{stop(experiment.Outcome{Ship: "b", TestedAudience: true})}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -177,7 +178,7 @@ func TestHoldout_findsEveryShipInItsTimeRange(t *testing.T) {
 			takeSteps(c.after)
 			q := content.HoldoutQuery{Domain: experiment.EveryoneDomain, From: at.AddDate(0, 0, -1).Format(time.DateOnly), To: at.AddDate(0, 0, 1).Format(time.DateOnly)}
 			found := testkit.Must(s.Holdout(t.Context(), q))(t).Interference
-			if c.isListed != (len(found) == 1) || c.isListed && found[0].At.Sub(at).Abs() > time.Minute {
+			if c.isListed != (len(found) > 0) || len(found) > 1 || c.isListed && found[0].At.Sub(at).Abs() > time.Minute {
 				t.Errorf("the report lists %+v; want the ship at %v: %t", found, at, c.isListed)
 			}
 		})
